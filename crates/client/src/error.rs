@@ -1,4 +1,4 @@
-//! Errors of connecting and sending. `is_transient` decides whether clients try again by default.
+//! Errors of connecting and sending.
 
 use std::fmt;
 use std::io::{self, ErrorKind};
@@ -13,8 +13,9 @@ use time::format_description::well_known::Rfc2822;
 use wingbeat_websocket::handshake::{InvalidRequest, InvalidUri, ResponseError};
 use wingbeat_websocket::hooks::redact;
 
+use crate::callback::{End, Reason};
 use crate::connection::RequestError;
-use crate::dial::{is_certificate_error, is_tls_transient};
+use crate::dial::is_tls_transient;
 
 wingbeat_base::debug_as_sentence!(ConnectError, ProxyRefusal, ClientSendError);
 
@@ -108,15 +109,6 @@ impl ConnectError {
             }
             Self::Io { step: Step::Tls, source } => is_tls_transient(source),
             Self::TimedOut { .. } | Self::Io { .. } | Self::Response(_) | Self::Target(_) => true,
-        }
-    }
-
-    /// Whether this error is a 404 or a wrong certificate. A load balancer causes these errors while it has no route to
-    /// a server that is being deployed.
-    pub(crate) fn is_common_in_deploys(&self) -> bool {
-        match self {
-            Self::Io { step: Step::Tls, source } => is_certificate_error(source),
-            _ => self.status() == Some(StatusCode::NOT_FOUND),
         }
     }
 
@@ -244,7 +236,7 @@ impl fmt::Display for Step {
 }
 
 /// Why a message was not sent.
-#[derive(Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClientSendError {
     /// The connection is closed or closing. Nothing was sent.
@@ -254,13 +246,20 @@ pub enum ClientSendError {
     #[error("the connection ended while the message was being sent")]
     Lost,
     /// A [callback client](crate::callback) or a [`PersistentWebSocket`](crate::PersistentWebSocket) is connecting or
-    /// reconnecting. Nothing was sent.
+    /// logging in, and nothing has failed. Nothing was sent.
     #[error("there is no connection yet")]
     Opening,
+    /// Such a client is reconnecting after this failure. Nothing was sent.
+    #[error("there is no connection: {0}")]
+    Disconnected(Box<Reason>),
+    /// A callback client has given up, or one of its callbacks has panicked. Nothing was sent.
+    #[error("the client has ended: {0}")]
+    Ended(Box<End>),
     /// A callback waited for its own client to send. The client can only send after the callback has returned.
     #[error("a callback cannot wait for its own client to send: send with the context of the callback")]
     CallingSelf,
-    /// The output buffer is full. Wait until some of it is written.
+    /// The output buffer or the queue of infos is full. Wait until some of it is written. If a callback client has no
+    /// connection, [`Handle::outage`](crate::callback::Handle::outage) says why.
     #[error("the output buffer is full")]
     Full,
     /// A Ping or Pong carries at most 125 bytes (RFC 6455 §5.5).

@@ -42,6 +42,7 @@ mod error;
 mod headers;
 #[doc(hidden)]
 pub mod hooks;
+mod outages;
 mod persistent;
 mod random;
 mod uri;

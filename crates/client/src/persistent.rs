@@ -11,11 +11,12 @@ use tokio::time::{Instant, sleep_until};
 use wingbeat_base::grace::{deadline_after, timeout};
 use wingbeat_websocket::{CloseCode, Message, OwnedMessage};
 
-use crate::attempts::ConnectAttempts;
 use crate::backoff::Backoff;
-use crate::callback::{Reason, Target};
+use crate::callback::{Next, Reason, Target};
 use crate::error::{ClientSendError, ConnectError};
+use crate::outages::Outages;
 use crate::websocket::WebSocket;
+use crate::websocket::end::EndCause;
 
 /// A WebSocket that reconnects until you [close](Self::close) or drop it.
 ///
@@ -23,8 +24,12 @@ use crate::websocket::WebSocket;
 /// tries again after every failure and every close code of the server, with the delays of [`Backoff`] and the server's
 /// `Retry-After`. To give up, check the reason in [`WebSocketEvent::Disconnected`] and leave your loop.
 ///
-/// No task runs in the background: it connects only while you await [`recv`](Self::recv). It never repeats a message,
-/// because only the application knows which messages are still valid.
+/// It logs a warning with the cause when an outage begins. It logs the end of the outage at `info`, once a new connection
+/// has lasted 5 s.
+///
+/// No task runs in the background: it connects only while you await [`recv`](Self::recv). It has no queue of messages:
+/// [`send`](Self::send) either writes a message or fails. It never repeats one, because only the application knows which
+/// messages are still valid.
 ///
 /// ```no_run
 /// use wingbeat_client::{Message, PersistentWebSocket, WebSocketEvent};
@@ -44,8 +49,7 @@ use crate::websocket::WebSocket;
 pub struct PersistentWebSocket {
     target: Box<dyn FnMut() -> TargetFuture + Send>,
     target_timeout: Duration,
-    backoff: Backoff,
-    attempts: ConnectAttempts,
+    outages: Outages,
     state: PersistentState,
     /// Whether the application has called `close`.
     is_closed: bool,
@@ -67,8 +71,12 @@ type TargetFuture = BoxFuture<'static, Result<Target, Box<dyn Error + Send + Syn
 enum PersistentState {
     /// No connection. The next attempt starts at this time, or at once.
     Waiting(Option<Instant>),
+    /// The function of the application is running.
+    Preparing(TargetFuture),
     Connecting(BoxFuture<'static, Result<WebSocket, ConnectError>>),
     Open(Box<WebSocket>),
+    /// No attempt follows.
+    Ended,
 }
 
 impl PersistentWebSocket {
@@ -83,8 +91,7 @@ impl PersistentWebSocket {
         Self {
             target: Box::new(move || target().map_ok(Into::into).boxed()),
             target_timeout: Duration::from_secs(10),
-            backoff: Backoff::DEFAULT,
-            attempts: ConnectAttempts::default(),
+            outages: Outages::new(Backoff::DEFAULT, true),
             state: PersistentState::Waiting(None),
             is_closed: false,
         }
@@ -92,8 +99,17 @@ impl PersistentWebSocket {
 
     /// Sets the delays before reconnects. Default: [`Backoff::DEFAULT`].
     #[must_use]
-    pub fn with_backoff(self, backoff: Backoff) -> Self {
-        Self { backoff, ..self }
+    pub fn with_backoff(mut self, backoff: Backoff) -> Self {
+        self.outages.backoff = backoff;
+        self
+    }
+
+    /// Sets whether to log outages. Turn this off if you report each [`WebSocketEvent::Disconnected`] yourself. Default:
+    /// yes.
+    #[must_use]
+    pub fn with_outage_log(mut self, outage_log: bool) -> Self {
+        self.outages.is_logged = outage_log;
+        self
     }
 
     /// Sets the timeout of the function that you passed to [`new`](Self::new). If it takes longer, the attempt fails.
@@ -109,44 +125,68 @@ impl PersistentWebSocket {
     pub async fn recv(&mut self) -> Option<WebSocketEvent> {
         let reason = loop {
             match &mut self.state {
-                PersistentState::Waiting(_) if self.is_closed => return None,
+                PersistentState::Ended => return None,
                 PersistentState::Waiting(until) => {
                     if let Some(until) = until {
                         sleep_until(*until).await;
                     }
-                    self.state = PersistentState::Connecting(connect((self.target)(), self.target_timeout).boxed());
+                    self.state = PersistentState::Preparing(prepare((self.target)(), self.target_timeout).boxed());
                 }
+                PersistentState::Preparing(target) => match target.await {
+                    Ok(Target { url, options }) => {
+                        self.outages.handle_attempt(&url);
+                        let connecting = async move { WebSocket::connect(&url, &options).await };
+                        self.state = PersistentState::Connecting(connecting.boxed());
+                    }
+                    Err(error) => break Reason::Failed(ConnectError::Target(error).into()),
+                },
                 PersistentState::Connecting(connecting) => match connecting.await {
                     Ok(socket) => {
-                        self.attempts.handle_open();
+                        self.outages.handle_open();
                         self.state = PersistentState::Open(Box::new(socket));
                         return Some(WebSocketEvent::Connected);
                     }
                     Err(error) => break Reason::Failed(error.into()),
                 },
-                PersistentState::Open(socket) => match socket.recv().await {
-                    Some(message) => return Some(WebSocketEvent::Message(message)),
-                    None => break Reason::Closed(socket.closed().await.clone()),
+                PersistentState::Open(socket) => tokio::select! {
+                    biased;
+                    () = self.outages.await_recovery() => {}
+                    message = socket.recv() => match message {
+                        Some(message) => return Some(WebSocketEvent::Message(message)),
+                        None => break Reason::Closed(socket.closed().await.clone()),
+                    },
                 },
             }
         };
-        let delay = self.attempts.handle_end(self.backoff, reason.connect_error());
-        tracing::debug!(%reason, attempt = self.attempts.count(), "no connection");
-        self.state = PersistentState::Waiting(Some(deadline_after(Instant::now(), delay)));
-        Some(WebSocketEvent::Disconnected(reason))
+        let disconnected = self.outages.handle_end(reason, self.is_closed);
+        self.outages.log_failure(&disconnected);
+        self.state = match disconnected.advice() {
+            Next::Reconnect(delay) => PersistentState::Waiting(Some(deadline_after(Instant::now(), delay))),
+            Next::Stop => PersistentState::Ended,
+        };
+        Some(WebSocketEvent::Disconnected(disconnected.reason))
     }
 
     /// Sends a message on the connection of the latest [`WebSocketEvent::Connected`], like [`WebSocket::send`]. If that
     /// connection has ended, [`recv`](Self::recv) reports it and reconnects.
     ///
     /// # Errors
-    /// [`ClientSendError::Opening`] while there is no open connection, [`ClientSendError::Closed`] after
-    /// [`close`](Self::close), and the other errors of [`WebSocket::send`].
+    /// - [`ClientSendError::Opening`] while there is no open connection, or [`ClientSendError::Disconnected`] with the
+    ///   cause if something has failed
+    /// - [`ClientSendError::Closed`] after [`close`](Self::close)
+    /// - the other errors of [`WebSocket::send`]
     pub async fn send(&mut self, message: Message<'_>) -> Result<(), ClientSendError> {
         match &mut self.state {
             PersistentState::Open(socket) if socket.state.can_send() => socket.send(message).await,
             _ if self.is_closed => Err(ClientSendError::Closed),
-            _ => Err(ClientSendError::Opening),
+            // The connection is ending, and `recv` has not reported that yet.
+            PersistentState::Open(socket) => Err(match socket.outcome() {
+                Some(end) if end.cause != EndCause::Local => {
+                    ClientSendError::Disconnected(Box::new(Reason::Closed(end.clone())))
+                }
+                _ => ClientSendError::Opening,
+            }),
+            _ => Err(self.outages.send_error()),
         }
     }
 
@@ -188,15 +228,13 @@ impl PersistentWebSocket {
         self.is_closed = true;
         match &mut self.state {
             PersistentState::Open(socket) => socket.close(code, reason),
-            state => *state = PersistentState::Waiting(None),
+            state => *state = PersistentState::Ended,
         }
     }
 }
 
-async fn connect(target: TargetFuture, limit: Duration) -> Result<WebSocket, ConnectError> {
-    let target = timeout(limit, target).await.unwrap_or_else(|_| Err(format!("it took longer than {limit:?}").into()));
-    let Target { url, options } = target.map_err(ConnectError::Target)?;
-    WebSocket::connect(&url, &options).await
+async fn prepare(target: TargetFuture, limit: Duration) -> Result<Target, Box<dyn Error + Send + Sync>> {
+    timeout(limit, target).await.unwrap_or_else(|_| Err(format!("it took longer than {limit:?}").into()))
 }
 
 impl fmt::Debug for PersistentWebSocket {

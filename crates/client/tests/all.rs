@@ -15,4 +15,5 @@ mod reconnecting;
 mod secrets;
 mod support;
 mod tables;
+mod uplink;
 mod websocket;

@@ -396,9 +396,11 @@ async fn cl_wx16_wx26_calls_do_not_wait_for_the_delay_before_a_reconnect() {
     assert!(matches!(callbacks.recv().await, Some(Callback::Disconnect(1, _))));
     drop(hold);
     let begin = tokio::time::Instant::now();
-    assert_eq!(handle.send(Message::Text("x")).await, Err(ClientSendError::Opening));
+    let cause = handle.outage().unwrap();
+    assert!(matches!(cause, Reason::Failed(_)), "{cause}");
+    assert_eq!(handle.send(Message::Text("x")).await, Err(ClientSendError::Disconnected(Box::new(cause.clone()))));
     handle.close(CloseCode::NORMAL, "no more");
-    assert!(matches!(handle.ended().await, End::Stopped(Reason::Closed(closed)) if closed.cause == EndCause::Local));
+    assert_eq!(handle.ended().await, End::Stopped(cause));
     assert!(begin.elapsed() < Duration::from_secs(1));
 }
 
@@ -453,7 +455,7 @@ async fn cl_wx32_messages_are_received_after_our_close() {
 async fn cl_wx33_a_server_that_does_not_answer_pings_is_disconnected() {
     let (listener, url) = listen().await;
     let keep_alive = PingOptions::new(Duration::from_secs(10), Duration::from_secs(5));
-    let target = Target::new(url, ConnectOptions::default().with_keep_alive(Some(keep_alive)));
+    let target = Target::new(url, ConnectOptions::default().with_keep_alive(keep_alive));
     let (client, mut callbacks) = reporter(|_, _| {}, |_, _| Next::Stop);
     let hold = hold_clock();
     let (_peer, _handle) = tokio::join!(Peer::accept_on(&listener), start(client, target, at_once()));

@@ -5,7 +5,8 @@ use std::time::Duration;
 use tokio::io::{AsyncWriteExt as _, DuplexStream, duplex};
 use tokio::time::{Instant, sleep, timeout};
 use wingbeat_client::{
-    ClientSendError, CloseCode, EndCause, Message, OwnedMessage, Progress, Received, WebSocket, WebSocketOptions,
+    ClientSendError, CloseCode, EndCause, Message, OwnedMessage, PingOptions, Progress, Received, WebSocket,
+    WebSocketOptions,
 };
 
 use crate::connection::dials::open_http2;
@@ -17,6 +18,35 @@ async fn connected() -> (Peer<DuplexStream>, WebSocket) {
     let ((ours, theirs), options) = (duplex(1 << 16), WebSocketOptions::default());
     let (peer, socket) = tokio::join!(Peer::accept(theirs), WebSocket::open(ours, "ws://test", &options));
     (peer, socket.unwrap())
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_with_keep_alive_none_turns_off_the_pings_of_a_reader() {
+    let default = WebSocketOptions::default;
+    for (options, has_pings) in [
+        (default().with_handshake_timeout(SECOND), true),
+        (default().with_close_timeout(SECOND), true),
+        (default().with_write_timeout(SECOND), true),
+        (default().with_delivery_timeout(SECOND), true),
+        (default().with_delivery_timeout(None), true),
+        (default().with_keep_alive(PingOptions::DEFAULT), true),
+        (default().with_keep_alive(Some(PingOptions::DEFAULT)), true),
+        (default().with_keep_alive(None), false),
+    ] {
+        let (ours, theirs) = duplex(1 << 16);
+        let (mut peer, socket) = tokio::join!(Peer::accept(theirs), WebSocket::open(ours, "ws://test", &options));
+        let mut socket = socket.unwrap();
+        let server = async {
+            for _ in 0..20 {
+                let received = timeout(31 * SECOND, peer.recv()).await;
+                assert_eq!(matches!(received, Ok(Some(Received::Ping(_)))), has_pings, "{options:?}");
+            }
+        };
+        tokio::select! {
+            () = server => {}
+            message = socket.recv() => panic!("{message:?} with {options:?}"),
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

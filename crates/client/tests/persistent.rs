@@ -94,8 +94,10 @@ async fn send_says_whether_another_connection_will_follow() {
     assert_eq!(socket.send(hello).await, Err(ClientSendError::Opening));
     tokio::join!(socket.recv(), async { drop(Peer::accept(dials.accept().await).await) });
     assert_eq!(socket.send(hello).await, Err(ClientSendError::Lost));
-    assert_eq!(socket.send(hello).await, Err(ClientSendError::Opening));
-    assert!(matches!(socket.recv().await, Some(WebSocketEvent::Disconnected(_))));
+    let early = socket.send(hello).await;
+    let Some(WebSocketEvent::Disconnected(cause)) = socket.recv().await else { panic!("expected the end") };
+    assert_eq!(early, Err(ClientSendError::Disconnected(Box::new(cause))));
+    assert_eq!(socket.send(hello).await, early);
     assert!(tokio::time::timeout(Duration::from_secs(60), socket.recv()).await.is_err(), "it keeps its delay");
     socket.close(CloseCode::NORMAL, "");
     assert_eq!(socket.send(hello).await, Err(ClientSendError::Closed));

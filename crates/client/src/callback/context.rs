@@ -5,9 +5,14 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use tokio::time::Instant;
+use wingbeat_base::grace::deadline_after;
 use wingbeat_websocket::deflate::Compression;
 use wingbeat_websocket::{CloseCode, Message};
 
+use super::end::Reason;
+use super::login::Login;
+use super::unsent::UnwrittenMessages;
 use crate::error::ClientSendError;
 use crate::websocket::protocol_state::ProtocolState;
 
@@ -20,6 +25,9 @@ thread_local! {
 /// the calls, after the messages that are already queued.
 pub struct ClientContext<'a> {
     pub(super) state: &'a mut ProtocolState,
+    pub(super) login: &'a mut Login,
+    /// Gets a copy of each message. `None` except in `handle_info`.
+    pub(super) unwritten: Option<&'a mut UnwrittenMessages>,
 }
 
 impl ClientContext<'_> {
@@ -38,7 +46,11 @@ impl ClientContext<'_> {
     /// # Errors
     /// The same as [`send`](Self::send).
     pub fn send_with(&mut self, message: Message<'_>, compression: Compression) -> Result<(), ClientSendError> {
-        self.state.feed(message, compression)
+        self.state.feed(message, compression)?;
+        if let Some(unwritten) = &mut self.unwritten {
+            unwritten.push(self.state.fed_until(), message);
+        }
+        Ok(())
     }
 
     /// Sends a Ping. The answer arrives in [`handle_pong`](super::Client::handle_pong).
@@ -54,6 +66,49 @@ impl ClientContext<'_> {
     /// [`handle_disconnect`](super::Client::handle_disconnect) is called when the connection has ended.
     pub fn close(&mut self, code: CloseCode, reason: &str) {
         self.state.close(code, reason);
+    }
+
+    /// Holds back infos until you call [`finish_login`](Self::finish_login). Call it in
+    /// [`handle_connect`](super::Client::handle_connect), and send your login message there.
+    ///
+    /// Meanwhile, callbacks can send and receive, but [`Handle::send`](super::Handle::send) fails and
+    /// [`start`](super::start) waits. After `timeout`, the client drops the connection with [`Reason::LoginTimedOut`].
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use wingbeat_client::callback::{Client, ClientContext};
+    /// # use wingbeat_client::{Message, http::Response};
+    /// # struct Bot;
+    /// impl Client for Bot {
+    ///     type Info = String;
+    ///
+    ///     fn handle_connect(&mut self, _: &Response<()>, cx: &mut ClientContext<'_>) {
+    ///         cx.begin_login(Duration::from_secs(10));
+    ///         let _ = cx.send(Message::Text("login ann secret"));
+    ///     }
+    ///
+    ///     fn handle_message(&mut self, message: Message<'_>, cx: &mut ClientContext<'_>) {
+    ///         match message {
+    ///             Message::Text("welcome") => cx.finish_login(),
+    ///             Message::Text("denied") => cx.fail_login("wrong password"),
+    ///             _ => {}
+    ///         }
+    ///     }
+    /// }
+    /// ```
+    pub fn begin_login(&mut self, timeout: Duration) {
+        self.login.advance(Login::Pending { deadline: deadline_after(Instant::now(), timeout), timeout });
+    }
+
+    /// Reports that the server has accepted the [login](Self::begin_login). The waiting infos follow.
+    pub fn finish_login(&mut self) {
+        self.login.advance(Login::Done);
+    }
+
+    /// Reports that the server has rejected or revoked the [login](Self::begin_login). The client drops the connection
+    /// with [`Reason::LoginFailed`], and by default tries again. `cause` appears in the log and in errors.
+    pub fn fail_login(&mut self, cause: impl Into<String>) {
+        self.login.advance(Login::Failed(Reason::LoginFailed(cause.into())));
     }
 
     /// The round-trip time of the latest automatic Ping that the server answered. `None` before the first answer.

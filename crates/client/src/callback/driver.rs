@@ -1,59 +1,56 @@
-//! The background task of a client: it connects, calls the callbacks, and reconnects. A panic in a callback ends the
-//! client, and all callers that wait for it get an answer.
-//!
-//! A `Handle` sends two kinds of things to this task: commands, such as "send" or "close", and infos. An info is a
-//! value of the application's own type, which the task passes to `Client::handle_info`.
+//! The background task of a client: it connects, runs each connection, and reconnects. However the client ends, it gives
+//! back what it has not sent, and all callers that wait for it get an answer.
 
-use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures_util::FutureExt as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::sleep;
-use wingbeat_websocket::deflate::Compression;
-use wingbeat_websocket::{CloseCode, Message, Received};
+use wingbeat_websocket::CloseCode;
 
 use super::Client;
-use super::context::{ClientContext, RunningCallback};
+use super::application::{Application, Commands};
 use super::end::{Disconnected, End, Next, Reason};
-use super::handle::{Handle, HandleCommand};
+use super::handle::{Handle, Status};
+use super::link::{Link, LinkEnd};
 use super::options::{Options, Target};
-use crate::attempts::ConnectAttempts;
 use crate::error::{ClientSendError, ConnectError};
+use crate::outages::Outages;
 use crate::uri::parse_uri;
 use crate::websocket::end::{EndCause, WebSocketEnd};
-use crate::websocket::{ConnectEvent, Progress, WebSocket};
+use crate::websocket::{ConnectEvent, WebSocket};
 
 /// The capacity of the command queue. When the queue is full, callers wait until it has space.
 const MAX_WAITING_COMMANDS: usize = 64;
-/// The number of infos that are delivered before the socket is polled again.
-const MAX_INFOS_AT_ONCE: usize = 64;
-/// Infos stay in their queue while this much output waits, in bytes. So a slow server slows down their producer.
-const MAX_OUTPUT_BYTES_FOR_INFOS: usize = 64 << 10;
 
 struct CallbackDriver<C: Client> {
-    id: u64,
-    client: C,
+    application: Application<C>,
     target: Target,
-    options: Options,
-    commands: mpsc::Receiver<HandleCommand>,
-    infos: mpsc::Receiver<C::Info>,
-    /// Notified when the first connection is open.
+    outages: Outages,
+    /// The open connection. It is a field so that its unwritten messages outlive a panic and the end of the runtime.
+    link: Option<Link>,
+    status: watch::Sender<Status>,
+    /// Notified when the first connection is logged in.
     connected: Option<oneshot::Sender<()>>,
     /// Whether the client may connect again after a failure. If this starts as false, it becomes true with the first
-    /// open connection, so only a failure of the first attempt ends the client.
+    /// connection that is logged in, so only a failure of the first attempt ends the client.
     may_retry: bool,
-    /// Whether the application has stopped the client.
-    is_stopped: bool,
 }
 
-/// The callers that wait until their messages are written. Each has the position in the output at which its last
-/// message ends.
-type PendingSends = VecDeque<(u64, oneshot::Sender<Result<(), ClientSendError>>)>;
+/// Why the client makes no further attempt to connect.
+enum Exit {
+    /// The application has closed or stopped the client.
+    Requested(Reason),
+    /// The only attempt of `start` has failed. Its caller gets the error.
+    NotStarted(Reason),
+    /// `handle_disconnect` has returned `Next::Stop` after a failure.
+    GaveUp(Reason),
+}
 
-/// Starts the task. The returned receiver is notified when the first connection is open.
+/// Starts the task. The returned receiver is notified when the first connection is logged in.
 pub(super) fn spawn<C: Client>(
     client: C,
     target: Target,
@@ -62,86 +59,89 @@ pub(super) fn spawn<C: Client>(
 ) -> (Handle<C::Info>, oneshot::Receiver<()>) {
     static IDS: AtomicU64 = AtomicU64::new(0);
     let id = IDS.fetch_add(1, Ordering::Relaxed);
-    let (command_sender, commands) = mpsc::channel(MAX_WAITING_COMMANDS);
+    let (command_sender, queue) = mpsc::channel(MAX_WAITING_COMMANDS);
     let (info_sender, infos) = mpsc::channel(options.max_waiting_infos.max(1));
-    let (end_sender, end) = watch::channel(None);
+    let (status_sender, status) = watch::channel(Status::new());
     let (connected, is_connected) = oneshot::channel();
     let driver = CallbackDriver {
-        id,
-        client,
+        application: Application { id, client, commands: Commands { queue, is_stopped: false }, infos },
         target,
-        options,
-        commands,
-        infos,
+        outages: Outages::new(options.backoff, options.outage_log),
+        link: None,
+        status: status_sender,
         connected: Some(connected),
         may_retry,
-        is_stopped: false,
     };
     let runtime = tokio::runtime::Handle::current();
-    runtime.spawn(driver.run(end_sender));
-    (Handle { id, commands: command_sender, infos: info_sender, end, runtime }, is_connected)
+    runtime.spawn(driver.run());
+    (Handle { id, commands: command_sender, infos: info_sender, status, runtime }, is_connected)
 }
 
 impl<C: Client> CallbackDriver<C> {
-    async fn run(mut self, ended: watch::Sender<Option<End>>) {
-        let end = match AssertUnwindSafe(self.run_connections()).catch_unwind().await {
-            Ok(reason) => End::Stopped(reason),
-            Err(panic) => End::Panicked(panic_message(&*panic)),
+    async fn run(mut self) {
+        let exit = AssertUnwindSafe(self.run_connections()).catch_unwind().await;
+        let is_failure = matches!(exit, Ok(Exit::GaveUp(_)) | Err(_));
+        let end = match exit {
+            Ok(Exit::Requested(reason) | Exit::NotStarted(reason)) => End::Stopped(reason),
+            Ok(Exit::GaveUp(reason)) => {
+                self.outages.log_giving_up(&reason);
+                End::Stopped(reason)
+            }
+            Err(panic) => {
+                let cause = panic_message(&*panic);
+                let client = std::any::type_name::<C>();
+                tracing::error!(client, cause, "a WebSocket client has ended because a callback panicked");
+                End::Panicked(cause)
+            }
         };
-        let terminated = std::panic::catch_unwind(AssertUnwindSafe(|| self.client.terminate(&end)));
-        if terminated.is_err() {
-            tracing::error!(client = std::any::type_name::<C>(), "terminate panicked");
+        // Publish the error before the queues close, so that no handle fails without it.
+        if is_failure {
+            self.status.send_modify(|status| status.final_error = ClientSendError::Ended(Box::new(end.clone())));
         }
-        // Drop `self`, and with it the receivers of commands and infos, before sending `end` to the handles. A handle
-        // that waits for the result of a command then gets an error, and can ask how the client ended.
+        // Only a panic leaves a connection open here.
+        self.give_back_all(CloseCode::INTERNAL_ERROR);
+        self.application.call_at_end("terminate", |application| application.client.terminate(&end));
+        // Drop `self`, and with it the receiver of commands, before sending `end` to the handles. A handle that waits
+        // for the result of a command then gets an error, and can ask how the client ended.
+        let status = self.status.clone();
         drop(self);
-        ended.send_replace(Some(end));
+        status.send_modify(|status| status.end = Some(end));
     }
 
     /// Connects, and reconnects after each loss, until the client ends.
-    async fn run_connections(&mut self) -> Reason {
-        // `attempt` is the number for `handle_disconnect`, and starts again with every open connection. `attempts`
-        // computes the delay, and starts again only after a connection that lasted 5 s.
-        let mut attempt = 0;
-        let mut attempts = ConnectAttempts::default();
+    async fn run_connections(&mut self) -> Exit {
         loop {
-            let (reason, is_close_requested) = match self.connect().await {
-                Ok(mut socket) => {
-                    attempt = 0;
-                    attempts.handle_open();
-                    self.may_retry = true;
-                    (Reason::Closed(self.run_connection(&mut socket).await), socket.state.is_close_requested())
-                }
-                Err(reason) => (reason, false),
+            let LinkEnd { reason, is_close_requested, unwritten } = match self.connect().await {
+                Some(Ok(socket)) => self.run_connection(socket).await,
+                Some(Err(error)) => without_link(Reason::Failed(Arc::new(error)), false),
+                None => without_link(self.reason_of_cancel(), true),
             };
-            if self.is_stopped || !self.may_retry {
-                return reason;
+            self.application.give_back(unwritten, Vec::new());
+            if self.application.commands.is_stopped {
+                return Exit::Requested(reason);
             }
-            attempt += 1;
-            let delay = attempts.handle_end(self.options.backoff, reason.connect_error());
-            let disconnected = Disconnected { reason, attempt, delay, is_close_requested };
-            tracing::debug!(reason = %disconnected.reason, attempt, "no connection");
-            let decision = self.client.handle_disconnect(&disconnected, &mut self.target);
-            let next = tokio::select! {
-                next = decision => next,
-                stop = wait_for_stop(&mut self.commands) => {
-                    self.is_stopped = stop.is_final;
-                    Next::Stop
-                }
-            };
-            let Next::Reconnect(delay) = next else { return disconnected.reason };
-            tokio::select! {
-                () = sleep(delay) => {}
-                stop = wait_for_stop(&mut self.commands) => {
-                    self.is_stopped = stop.is_final;
-                    return Reason::Closed(stop.closed);
-                }
+            if !self.may_retry {
+                return Exit::NotStarted(reason);
+            }
+            let disconnected = self.outages.handle_end(reason, is_close_requested);
+            self.publish_outage();
+            match self.decide(&disconnected).await {
+                Some(Next::Reconnect(delay)) => tokio::select! {
+                    () = sleep(delay) => {}
+                    () = self.application.commands.await_close(self.outages.send_error()) => {
+                        return Exit::Requested(self.reason_of_cancel());
+                    }
+                },
+                Some(Next::Stop) if !is_close_requested => return Exit::GaveUp(disconnected.reason),
+                Some(Next::Stop) | None => return Exit::Requested(disconnected.reason),
             }
         }
     }
 
-    async fn connect(&mut self) -> Result<WebSocket, Reason> {
-        let Self { target, commands, .. } = self;
+    /// Makes one attempt to connect. Returns `None` if the application closes or stops the client meanwhile.
+    async fn connect(&mut self) -> Option<Result<WebSocket, ConnectError>> {
+        let target = &self.target;
+        self.outages.handle_attempt(&target.url);
         let connecting = async {
             let (uri, authorization) = parse_uri(&target.url)?;
             let observer = |event: ConnectEvent<'_>| {
@@ -153,163 +153,80 @@ impl<C: Client> CallbackDriver<C> {
             WebSocket::connect_to(&uri, authorization.as_ref(), &target.options, &observer).await
         };
         tokio::select! {
-            connected = connecting => connected.map_err(|error: ConnectError| Reason::Failed(Arc::new(error))),
-            stop = wait_for_stop(commands) => {
-                self.is_stopped = stop.is_final;
-                Err(Reason::Closed(stop.closed))
-            }
+            connected = connecting => Some(connected),
+            () = self.application.commands.await_close(self.outages.send_error()) => None,
         }
     }
 
-    /// Delivers input and carries out commands until the connection has ended.
-    async fn run_connection(&mut self, socket: &mut WebSocket) -> WebSocketEnd {
-        let mut pending = PendingSends::new();
-        self.call(socket, |client, socket| {
-            client.handle_connect(&socket.response, &mut ClientContext { state: &mut socket.state });
-        });
+    async fn run_connection(&mut self, socket: WebSocket) -> LinkEnd {
+        self.link.insert(Link::new(socket)).open(&mut self.application);
+        let mut has_logged_in = false;
+        while let Some(link) = &mut self.link {
+            if !has_logged_in && link.is_logged_in() {
+                has_logged_in = true;
+                self.handle_login();
+            } else if !link.step(&mut self.application, &mut self.outages).await {
+                break;
+            }
+        }
+        // Only a failed login leaves the connection open here.
+        self.link.take().expect("the loop keeps the link").finish(CloseCode::GOING_AWAY)
+    }
+
+    fn handle_login(&mut self) {
+        self.may_retry = true;
+        self.outages.handle_open();
+        self.publish_outage();
         if let Some(connected) = self.connected.take() {
             let _ = connected.send(());
         }
-        loop {
-            self.call(socket, deliver_input);
-            // Wake up when the oldest pending send is written, or else when the output has space for infos again.
-            let until = match pending.front() {
-                Some((until, _)) => Some(*until),
-                None if is_congested(socket) => Some(socket.state.fed_until()),
-                None => None,
-            };
-            tokio::select! {
-                progress = socket.progress_until(until) => match progress {
-                    Progress::Received => {}
-                    Progress::Written => answer_pending(&mut pending, socket),
-                    Progress::Closed => break,
-                },
-                Some(command) = self.commands.recv() => self.handle_command(command, socket, &mut pending),
-                Some(info) = self.infos.recv(), if takes_infos(socket) => self.deliver_infos(info, socket),
-            }
+    }
+
+    /// Asks the application whether to reconnect. Returns `None` if it closes or stops the client meanwhile.
+    async fn decide(&mut self, disconnected: &Disconnected) -> Option<Next> {
+        let Application { client, commands, .. } = &mut self.application;
+        let mut decision = pin!(client.handle_disconnect(disconnected, &mut self.target));
+        // A client that gives up at once logs only that. But a slow decision must not delay the line about the outage.
+        let next = decision.as_mut().now_or_never();
+        if next != Some(Next::Stop) {
+            self.outages.log_failure(disconnected);
         }
-        answer_pending(&mut pending, socket);
-        for (_, answer) in pending {
-            let _ = answer.send(Err(ClientSendError::Lost));
+        if next.is_some() {
+            return next;
         }
-        socket.outcome().cloned().expect("it has ended")
-    }
-
-    /// Runs callbacks of the application, and records meanwhile that a callback of this client is running.
-    fn call(&mut self, socket: &mut WebSocket, call: impl FnOnce(&mut C, &mut WebSocket)) {
-        let _calling = RunningCallback::begin(self.id);
-        call(&mut self.client, socket);
-    }
-
-    fn deliver_info(&mut self, info: C::Info, socket: &mut WebSocket) {
-        self.call(socket, |client, socket| client.handle_info(info, &mut ClientContext { state: &mut socket.state }));
-    }
-
-    /// Passes `first` to `handle_info`, and then further infos from the queue while the output has space.
-    fn deliver_infos(&mut self, first: C::Info, socket: &mut WebSocket) {
-        self.deliver_info(first, socket);
-        for _ in 0..MAX_INFOS_AT_ONCE {
-            if !takes_infos(socket) {
-                break;
-            }
-            let Ok(info) = self.infos.try_recv() else { break };
-            self.deliver_info(info, socket);
+        tokio::select! {
+            next = decision => Some(next),
+            () = commands.await_close(self.outages.send_error()) => None,
         }
     }
 
-    /// Starts the closing handshake, after delivering all infos that were sent before.
-    fn close(&mut self, code: CloseCode, reason: &str, socket: &mut WebSocket) {
-        // These infos were accepted, so their messages must not fail. The length of the queue limits them.
-        socket.state.max_output_bytes = usize::MAX;
-        for _ in 0..self.infos.len() {
-            if socket.state.can_send()
-                && let Ok(info) = self.infos.try_recv()
-            {
-                self.deliver_info(info, socket);
-            }
-        }
-        socket.state.close(code, reason);
+    /// The reason for the end of a client that is closed while it has no connection: the cause of the outage, if any.
+    fn reason_of_cancel(&self) -> Reason {
+        let cause = self.outages.cause().cloned();
+        cause.unwrap_or_else(|| Reason::Closed(WebSocketEnd::new(EndCause::Local, None, CloseCode::ABNORMAL)))
     }
 
-    fn handle_command(&mut self, command: HandleCommand, socket: &mut WebSocket, pending: &mut PendingSends) {
-        let state = &mut socket.state;
-        let (sent, answer) = match command {
-            HandleCommand::Send(messages, answer) => {
-                let sent = messages.iter().try_for_each(|message| state.feed(message.as_message(), Compression::Auto));
-                (sent, answer)
-            }
-            HandleCommand::Ping(payload, answer) => (state.feed_ping(&payload), answer),
-            HandleCommand::Close(code, reason) => return self.close(code, &reason, socket),
-            HandleCommand::Stop => {
-                self.is_stopped = true;
-                return self.close(CloseCode::GOING_AWAY, "", socket);
-            }
-        };
-        match sent {
-            Ok(()) => pending.push_back((socket.state.fed_until(), answer)),
-            Err(error) => {
-                let _ = answer.send(Err(error));
-            }
-        }
+    fn publish_outage(&self) {
+        self.status.send_modify(|status| status.outage = self.outages.cause().cloned());
+    }
+
+    /// Ends an open connection with `code`, accepts no further infos, and calls `handle_unsent` if any work is left.
+    fn give_back_all(&mut self, code: CloseCode) {
+        let messages = self.link.take().map(|link| link.finish(code).unwritten).unwrap_or_default();
+        let infos = self.application.take_infos();
+        self.application.call_at_end("handle_unsent", |application| application.give_back(messages, infos));
     }
 }
 
-/// Whether so much output waits that infos must stay in their queue.
-fn is_congested(socket: &WebSocket) -> bool {
-    socket.waiting_bytes() > MAX_OUTPUT_BYTES_FOR_INFOS.min(socket.state.max_output_bytes / 2)
-}
-
-/// Whether `handle_info` may be called now. Once the connection is closing, infos wait for the next one.
-fn takes_infos(socket: &WebSocket) -> bool {
-    socket.state.can_send() && !is_congested(socket)
-}
-
-/// Delivers all received messages and control frames.
-fn deliver_input<C: Client>(client: &mut C, socket: &mut WebSocket) {
-    let WebSocket { input, state, .. } = socket;
-    while let Some(received) = state.take(input) {
-        let cx = &mut ClientContext { state };
-        match received {
-            Received::Text(text) => client.handle_message(Message::Text(&text), cx),
-            Received::Binary(bytes) => client.handle_message(Message::Binary(&bytes), cx),
-            Received::Ping(payload) => client.handle_ping(&payload, cx),
-            Received::Pong(payload) => client.handle_pong(&payload, cx),
-            Received::Close(_) => {}
-        }
+/// A runtime that shuts down drops its tasks, so `run` does not reach its end.
+impl<C: Client> Drop for CallbackDriver<C> {
+    fn drop(&mut self) {
+        self.give_back_all(CloseCode::GOING_AWAY);
     }
 }
 
-/// Reports success to the callers whose messages are written.
-fn answer_pending(pending: &mut PendingSends, socket: &WebSocket) {
-    while pending.front().is_some_and(|(until, _)| socket.state.has_written(*until)) {
-        if let Some((_, answer)) = pending.pop_front() {
-            let _ = answer.send(Ok(()));
-        }
-    }
-}
-
-/// The application closed or stopped the client while there was no connection.
-struct StopRequest {
-    closed: WebSocketEnd,
-    /// True for `HandleCommand::Stop`, which ends the client without a further call of `handle_disconnect`.
-    is_final: bool,
-}
-
-/// Takes the handles' commands while there is no connection, and fails each `Send` and `Ping` with `Opening`. Returns
-/// when the application closes or stops the client.
-async fn wait_for_stop(commands: &mut mpsc::Receiver<HandleCommand>) -> StopRequest {
-    let closed = || WebSocketEnd::new(EndCause::Local, None, CloseCode::ABNORMAL);
-    while let Some(command) = commands.recv().await {
-        match command {
-            HandleCommand::Send(_, answer) | HandleCommand::Ping(_, answer) => {
-                let _ = answer.send(Err(ClientSendError::Opening));
-            }
-            HandleCommand::Close(..) => return StopRequest { closed: closed(), is_final: false },
-            HandleCommand::Stop => return StopRequest { closed: closed(), is_final: true },
-        }
-    }
-    // All handles are dropped. The client keeps running, and no request to stop can arrive any more.
-    std::future::pending().await
+fn without_link(reason: Reason, is_close_requested: bool) -> LinkEnd {
+    LinkEnd { reason, is_close_requested, unwritten: Vec::new() }
 }
 
 fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {

@@ -4,10 +4,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use wingbeat_websocket::CloseCode;
+use wingbeat_base::escaped::Escaped;
 
 use crate::error::ConnectError;
-use crate::websocket::end::{EndCause, WebSocketEnd};
+use crate::websocket::end::WebSocketEnd;
 
 wingbeat_base::debug_as_sentence!(End);
 
@@ -19,6 +19,10 @@ pub enum Reason {
     Closed(WebSocketEnd),
     /// An attempt to connect failed.
     Failed(Arc<ConnectError>),
+    /// A callback called [`fail_login`](super::ClientContext::fail_login) with this cause.
+    LoginFailed(String),
+    /// The login did not finish within this timeout of [`begin_login`](super::ClientContext::begin_login).
+    LoginTimedOut(Duration),
 }
 
 impl Reason {
@@ -26,7 +30,7 @@ impl Reason {
     #[must_use]
     pub fn connect_error(&self) -> Option<&ConnectError> {
         match self {
-            Self::Closed(_) => None,
+            Self::Closed(_) | Self::LoginFailed(_) | Self::LoginTimedOut(_) => None,
             Self::Failed(error) => Some(error),
         }
     }
@@ -37,9 +41,26 @@ impl fmt::Display for Reason {
         match self {
             Self::Closed(closed) => closed.fmt(f),
             Self::Failed(error) => error.fmt(f),
+            Self::LoginFailed(cause) => write!(f, "the login failed: {}", Escaped(cause)),
+            Self::LoginTimedOut(timeout) => write!(f, "the login took longer than {timeout:?}"),
         }
     }
 }
+
+/// Two `Failed` reasons are equal if they come from the same attempt.
+impl PartialEq for Reason {
+    fn eq(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Closed(one), Self::Closed(other)) => one == other,
+            (Self::Failed(one), Self::Failed(other)) => Arc::ptr_eq(one, other),
+            (Self::LoginFailed(one), Self::LoginFailed(other)) => one == other,
+            (Self::LoginTimedOut(one), Self::LoginTimedOut(other)) => one == other,
+            _ => false,
+        }
+    }
+}
+
+impl Eq for Reason {}
 
 /// The connection ended or an attempt to connect failed; the argument of
 /// [`handle_disconnect`](super::Client::handle_disconnect).
@@ -48,30 +69,25 @@ impl fmt::Display for Reason {
 pub struct Disconnected {
     /// Why there is no connection.
     pub reason: Reason,
-    /// The number of the next attempt, counted from 1 after the last connection.
+    /// The number of the next attempt, counted from 1 after the last connection that was logged in or needed no login.
     pub attempt: u32,
     /// The recommended delay before the next attempt. It is random, and grows until a connection has lasted 5 s; see
     /// [`Backoff`](crate::Backoff). After a response with [`Retry-After`](ConnectError::retry_after) it includes that
     /// time.
     pub delay: Duration,
     /// Whether the application has called `close`, even if the connection was already ending for another reason.
-    pub(super) is_close_requested: bool,
+    pub(crate) is_close_requested: bool,
 }
 
 impl Disconnected {
-    /// The recommended reaction: reconnect after [`delay`](Self::delay). The client stops instead if the application
-    /// closed the connection, if the server closed it with 1000, or if the error is
-    /// [permanent](ConnectError::is_transient). It does not stop at a 404 or a wrong certificate, because both are
-    /// common while a server is being deployed.
+    /// The recommended reaction: reconnect after [`delay`](Self::delay), unless the application has closed the
+    /// connection. [`PersistentWebSocket`](crate::PersistentWebSocket) follows the same rule.
+    ///
+    /// No close code, status or certificate stops the client. A server that is being deployed, or whose login service is
+    /// down, can cause any of them for a while.
     #[must_use]
-    pub fn advice(&self) -> Next {
-        let stops = match &self.reason {
-            Reason::Closed(closed) => {
-                closed.cause == EndCause::Local || (closed.cause == EndCause::Peer && closed.code == CloseCode::NORMAL)
-            }
-            Reason::Failed(error) => !error.is_transient() && !error.is_common_in_deploys(),
-        };
-        if stops || self.is_close_requested { Next::Stop } else { self.retry() }
+    pub const fn advice(&self) -> Next {
+        if self.is_close_requested { Next::Stop } else { self.retry() }
     }
 
     /// Reconnect after [`delay`](Self::delay), whatever the reason.
@@ -91,10 +107,10 @@ pub enum Next {
 }
 
 /// How a client ended.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum End {
-    /// The client stopped after losing its connection for this reason.
+    /// The client stopped. The reason says how its last connection ended, or why its last attempt failed.
     Stopped(Reason),
     /// A callback panicked with this message. The server received a Close frame with 1011.
     Panicked(String),
@@ -124,44 +140,14 @@ impl fmt::Display for End {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
-    use http::{Response, StatusCode};
-    use wingbeat_websocket::ProtocolError;
-    use wingbeat_websocket::handshake::InvalidUri;
+    use wingbeat_websocket::CloseCode;
 
     use super::*;
+    use crate::EndCause;
 
     fn closed(code: u16, cause: EndCause) -> Reason {
         let frame = wingbeat_websocket::CloseFrame::new(CloseCode::new(code).unwrap(), "between us");
         Reason::Closed(WebSocketEnd::new(cause, Some(&frame), frame.code()))
-    }
-
-    fn refused(status: StatusCode) -> Reason {
-        let mut response = Response::new(Bytes::new());
-        *response.status_mut() = status;
-        Reason::Failed(Arc::new(ConnectError::Refused(Box::new(response))))
-    }
-
-    #[test]
-    fn clients_reconnect_unless_the_end_was_intended_or_is_permanent() {
-        let delay = Duration::from_secs(3);
-        for (reason, comes_back) in [
-            (closed(1000, EndCause::Peer), false),
-            (closed(1001, EndCause::Peer), true),
-            (closed(1000, EndCause::Local), false),
-            (closed(1002, EndCause::Protocol(ProtocolError::Masked)), true),
-            (closed(1000, EndCause::Silent), true),
-            (refused(StatusCode::SERVICE_UNAVAILABLE), true),
-            (refused(StatusCode::TOO_MANY_REQUESTS), true),
-            (refused(StatusCode::NOT_FOUND), true),
-            (refused(StatusCode::FORBIDDEN), false),
-            (Reason::Failed(Arc::new(InvalidUri::Host.into())), false),
-        ] {
-            let told = reason.to_string();
-            let expected = if comes_back { Next::Reconnect(delay) } else { Next::Stop };
-            let disconnected = Disconnected { reason, attempt: 1, delay, is_close_requested: false };
-            assert_eq!(disconnected.advice(), expected, "{told}");
-        }
     }
 
     #[test]

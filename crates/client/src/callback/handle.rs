@@ -8,7 +8,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use wingbeat_websocket::{CloseCode, Message, OwnedMessage};
 
 use super::context::RunningCallback;
-use super::end::End;
+use super::end::{End, Reason};
 use crate::error::ClientSendError;
 
 /// A request from a handle to the client's task.
@@ -21,13 +21,27 @@ pub(super) enum HandleCommand {
     Stop,
 }
 
+/// The state of a client, as its handles see it.
+pub(super) struct Status {
+    pub(super) outage: Option<Reason>,
+    /// The error of all calls once the client's queues are closed.
+    pub(super) final_error: ClientSendError,
+    pub(super) end: Option<End>,
+}
+
+impl Status {
+    pub(super) const fn new() -> Self {
+        Self { outage: None, final_error: ClientSendError::Closed, end: None }
+    }
+}
+
 /// Controls a running client. Clones control the same client. Dropping all handles does not stop it; see
 /// [`linked`](Self::linked).
 pub struct Handle<I> {
     pub(super) id: u64,
     pub(super) commands: mpsc::Sender<HandleCommand>,
     pub(super) infos: mpsc::Sender<I>,
-    pub(super) end: watch::Receiver<Option<End>>,
+    pub(super) status: watch::Receiver<Status>,
     /// The runtime of the client. The handle may be used or dropped on a thread that has none.
     pub(super) runtime: Runtime,
 }
@@ -37,8 +51,10 @@ impl<I> Handle<I> {
     /// whole message or nothing.
     ///
     /// # Errors
-    /// - [`ClientSendError::Opening`] while there is no connection
-    /// - [`ClientSendError::Closed`] if the connection is closing, or the client has ended
+    /// - [`ClientSendError::Opening`] until the client is connected and logged in, or
+    ///   [`ClientSendError::Disconnected`] with the cause if something has failed
+    /// - [`ClientSendError::Closed`] if the connection is closing, or you have closed or stopped the client
+    /// - [`ClientSendError::Ended`] with the cause if the client has given up or panicked
     /// - [`ClientSendError::Lost`] if the connection ended before the message was written
     /// - [`ClientSendError::Full`] if too much output waits
     /// - [`ClientSendError::CallingSelf`] in a callback of the same client, where waiting would never end
@@ -72,21 +88,29 @@ impl<I> Handle<I> {
             return Err(ClientSendError::CallingSelf);
         }
         let (answer, answered) = oneshot::channel();
-        self.commands.send(command(answer)).await.map_err(|_| ClientSendError::Closed)?;
-        answered.await.unwrap_or(Err(ClientSendError::Closed))
+        self.commands.send(command(answer)).await.map_err(|_| self.final_error())?;
+        answered.await.unwrap_or_else(|_| Err(self.final_error()))
+    }
+
+    fn final_error(&self) -> ClientSendError {
+        self.status.borrow().final_error.clone()
     }
 
     /// Passes `info` to the client's [`handle_info`](super::Client::handle_info), without waiting. Infos keep their
-    /// order. While there is no connection, they wait for the next one. They also wait while more than 64 KiB of output
-    /// do, so a slow server fills their queue. Can be called from any thread.
+    /// order. They wait until the client is connected and [logged in](super::ClientContext::begin_login). They also wait
+    /// while more than 64 KiB of output do, so a slow server fills their queue. Can be called from any thread.
+    ///
+    /// After `Ok`, the client either writes the info's messages or
+    /// [gives them or the info back](super::Client::handle_unsent).
     ///
     /// # Errors
-    /// [`ClientSendError::Full`] if [`max_waiting_infos`](super::Options::max_waiting_infos) is reached,
-    /// [`ClientSendError::Closed`] if the client has ended.
+    /// - [`ClientSendError::Full`] if [`max_waiting_infos`](super::Options::max_waiting_infos) is reached
+    /// - [`ClientSendError::Closed`] if the client has ended after `close` or `stop`
+    /// - [`ClientSendError::Ended`] with the cause if the client has given up or panicked
     pub fn info(&self, info: I) -> Result<(), ClientSendError> {
         self.infos.try_send(info).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => ClientSendError::Full,
-            mpsc::error::TrySendError::Closed(_) => ClientSendError::Closed,
+            mpsc::error::TrySendError::Closed(_) => self.final_error(),
         })
     }
 
@@ -99,10 +123,12 @@ impl<I> Handle<I> {
 
     /// Ends the client: closes the connection with 1001, and does not call `handle_disconnect`.
     ///
-    /// Without a connection, the client ends at once, and discards the waiting infos. An open connection gets them
-    /// first. By default, the client then gives up a server that reads none of the waiting output for 15 s, or has not
-    /// answered the Close [5 s](crate::WebSocketOptions::close_timeout) after that output, whatever else it sends. If
-    /// the server has been slow to read, these 5 s grow up to 60 s, so that it can empty its buffers.
+    /// A connection that is logged in gets the waiting infos first. Otherwise they go to
+    /// [`handle_unsent`](super::Client::handle_unsent), and a client without a connection ends at once.
+    ///
+    /// By default, the client gives up a server that reads none of the waiting output for 15 s, or has not answered the
+    /// Close [5 s](crate::WebSocketOptions::close_timeout) after that output, whatever else it sends. If the server has
+    /// been slow to read, these 5 s grow up to 60 s, so that it can empty its buffers.
     ///
     /// These times also apply if the connection was already closing. So to finish an upload, call
     /// [`close`](Self::close) with 1000 instead, and await [`ended`](Self::ended) before you drop a [`Linked`].
@@ -120,15 +146,22 @@ impl<I> Handle<I> {
 
     /// Waits until the client has ended, and returns how. Cancel-safe.
     pub async fn ended(&self) -> End {
-        let mut end = self.end.clone();
-        let ended = end.wait_for(Option::is_some).await.ok().and_then(|end| end.clone());
+        let mut status = self.status.clone();
+        let ended = status.wait_for(|status| status.end.is_some()).await.ok().and_then(|status| status.end.clone());
         ended.unwrap_or_else(|| End::Panicked("the client's runtime has ended".to_owned()))
     }
 
     /// Whether the client has ended.
     #[must_use]
     pub fn has_ended(&self) -> bool {
-        self.end.borrow().is_some() || self.commands.is_closed()
+        self.commands.is_closed()
+    }
+
+    /// The latest failure since the client was last connected and logged in. `None` while it is, and during its first
+    /// attempt.
+    #[must_use]
+    pub fn outage(&self) -> Option<Reason> {
+        self.status.borrow().outage.clone()
     }
 
     /// Returns a guard that [stops](Self::stop) the client when it is dropped.
@@ -144,7 +177,7 @@ impl<I> Clone for Handle<I> {
             id: self.id,
             commands: self.commands.clone(),
             infos: self.infos.clone(),
-            end: self.end.clone(),
+            status: self.status.clone(),
             runtime: self.runtime.clone(),
         }
     }

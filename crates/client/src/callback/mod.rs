@@ -28,6 +28,9 @@
 //! # }
 //! ```
 //!
+//! The client logs a warning with the cause when an outage begins, and when it gives up. It logs the end of an outage at
+//! `info`, once a new connection has lasted 5 s.
+//!
 //! # Coming from WebSockex
 //!
 //! | WebSockex | here |
@@ -43,11 +46,15 @@
 //! | `name: ..`, child specs | keep the handle; start another client when `ended` returns |
 //! | `:sys` debugging | `tracing`: connections at `debug`, messages at `trace` |
 
+mod application;
 mod context;
 mod driver;
 mod end;
 mod handle;
+mod link;
+mod login;
 mod options;
+mod unsent;
 
 use http::Response;
 use wingbeat_websocket::Message;
@@ -56,6 +63,7 @@ pub use self::context::ClientContext;
 pub use self::end::{Disconnected, End, Next, Reason};
 pub use self::handle::{Handle, Linked};
 pub use self::options::{Options, Target};
+pub use self::unsent::Unsent;
 
 #[deprecated(note = "use `ClientContext`")]
 #[doc(hidden)]
@@ -71,7 +79,8 @@ pub trait Client: Send + 'static {
     /// What the application passes to the client with [`Handle::info`]. Use `()` if you need none.
     type Info: Send + 'static;
 
-    /// Called after each successful connect. `response` is the server's response to the opening handshake.
+    /// Called after each successful connect. `response` is the server's response to the opening handshake. If
+    /// the server expects a login message, call [`ClientContext::begin_login`] here.
     fn handle_connect(&mut self, response: &Response<()>, cx: &mut ClientContext<'_>) {
         let _ = (response, cx);
     }
@@ -89,8 +98,8 @@ pub trait Client: Send + 'static {
         let _ = (payload, cx);
     }
 
-    /// Called for each [`Handle::info`]. Infos keep their order. They wait while there is no connection, and while
-    /// the server is behind in reading.
+    /// Called for each [`Handle::info`]. Infos keep their order. They wait while there is no connection, during a login,
+    /// and while the server is behind in reading.
     fn handle_info(&mut self, info: Self::Info, cx: &mut ClientContext<'_>) {
         let _ = (info, cx);
     }
@@ -98,9 +107,8 @@ pub trait Client: Send + 'static {
     /// Called when the connection has ended or an attempt to connect has failed. Returns whether to reconnect. It may
     /// change `target` for the next attempt, for example to use another URL or a new token.
     ///
-    /// By default it returns [`Disconnected::advice`]: reconnect with growing delays, unless the application or the
-    /// server closed the connection intentionally, or the error is permanent. If the client is stopped meanwhile, the
-    /// future is dropped.
+    /// By default it returns [`Disconnected::advice`]: reconnect with growing delays, unless the application has closed
+    /// the connection. If the client is stopped meanwhile, the future is dropped.
     fn handle_disconnect(
         &mut self,
         disconnected: &Disconnected,
@@ -110,20 +118,34 @@ pub trait Client: Send + 'static {
         std::future::ready(disconnected.advice())
     }
 
+    /// Gives back the work that [`Handle::info`] has accepted, and that the client will not send. By default it logs a
+    /// warning.
+    ///
+    /// - When a connection ends, it gets the messages of [`handle_info`](Self::handle_info) that were not written. The
+    ///   client never repeats a message, because that message may have caused the end, or be valid only on that
+    ///   connection.
+    /// - When the client ends, it gets the infos that still wait. This includes a panic and a shutdown of the runtime.
+    ///
+    /// A message is written when the operating system has it. Only an answer proves that the server has read it.
+    fn handle_unsent(&mut self, unsent: Unsent<Self::Info>) {
+        let count = unsent.messages.len() + unsent.infos.len();
+        tracing::warn!(client = std::any::type_name::<Self>(), count, "a WebSocket client discarded unsent messages");
+    }
+
     /// The last callback. It is called once; `end` says how the client ended.
     fn terminate(&mut self, end: &End) {
         let _ = end;
     }
 }
 
-/// Starts a client and waits until it is connected.
+/// Starts a client and waits until it is connected and, if it has a [login](ClientContext::begin_login), logged in.
 ///
 /// The client runs until it ends by itself or is [closed](Handle::close), even without a handle. Use [`Handle::linked`]
 /// for a guard that stops the client when it is dropped. Cancel-safe: dropping the future stops the client.
 ///
 /// # Errors
-/// The client ended before it was connected: it stopped, or the first attempt failed and [`Options::retries_first`] is
-/// off. [`End::connect_error`] returns the reason.
+/// The client ended before that: it stopped, or the first attempt or its login failed and [`Options::retries_first`] is
+/// off. The [`End`] has the reason.
 ///
 /// # Panics
 /// Panics outside of a tokio runtime.

@@ -55,9 +55,12 @@ pub struct Options {
     /// Whether [`start`](super::start) retries when the first attempt fails, as
     /// [`handle_disconnect`](super::Client::handle_disconnect) decides. Default: no, `start` returns the error.
     pub retries_first: bool,
-    /// The largest number of [infos](super::Handle::info) that may wait for the client, for example while there is no
-    /// connection. Further calls fail with [`ClientSendError::Full`](crate::ClientSendError::Full). Default: 1,024.
+    /// The largest number of [infos](super::Handle::info) that may wait for the client, for example until it is connected and
+    /// logged in. Further calls fail with [`ClientSendError::Full`](crate::ClientSendError::Full). Default: 1,024.
     pub max_waiting_infos: usize,
+    /// Whether the client logs its outages, and that it has given up. Turn this off if your callbacks report both.
+    /// Default: yes.
+    pub outage_log: bool,
 }
 
 impl Options {
@@ -78,10 +81,16 @@ impl Options {
     pub const fn with_max_waiting_infos(self, max_waiting_infos: usize) -> Self {
         Self { max_waiting_infos, ..self }
     }
+
+    /// Sets whether the client logs its outages, and that it has given up.
+    #[must_use]
+    pub const fn with_outage_log(self, outage_log: bool) -> Self {
+        Self { outage_log, ..self }
+    }
 }
 
 impl Default for Options {
     fn default() -> Self {
-        Self { backoff: Backoff::DEFAULT, retries_first: false, max_waiting_infos: 1024 }
+        Self { backoff: Backoff::DEFAULT, retries_first: false, max_waiting_infos: 1024, outage_log: true }
     }
 }

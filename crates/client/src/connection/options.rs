@@ -108,8 +108,8 @@ impl ConnectionOptions {
 
     /// Sets the longest total time for running requests after the connection was closed; `None`: no limit.
     #[must_use]
-    pub fn with_delivery_timeout(self, delivery_timeout: Option<Duration>) -> Self {
-        Self { delivery_timeout, ..self }
+    pub fn with_delivery_timeout(self, delivery_timeout: impl Into<Option<Duration>>) -> Self {
+        Self { delivery_timeout: delivery_timeout.into(), ..self }
     }
 
     /// Sets the version of HTTP.
@@ -126,8 +126,8 @@ impl ConnectionOptions {
 
     /// Sets when to send Pings of HTTP/2; `None` turns them off.
     #[must_use]
-    pub fn with_keep_alive(self, keep_alive: Option<PingOptions>) -> Self {
-        Self { keep_alive, ..self }
+    pub fn with_keep_alive(self, keep_alive: impl Into<Option<PingOptions>>) -> Self {
+        Self { keep_alive: keep_alive.into(), ..self }
     }
 
     /// Stores cookies from responses in `cookies`, and sends them with requests. Several connections can share one

@@ -27,7 +27,7 @@ pub use self::connector::Connector;
 pub use self::proxy::{InvalidProxy, Proxy};
 pub use self::stream::Io;
 pub use self::tls::{TlsOptions, TlsOptionsError};
-pub(crate) use self::tls_failure::{is_certificate_error, is_transient as is_tls_transient};
+pub(crate) use self::tls_failure::is_transient as is_tls_transient;
 use crate::error::{ConnectError, Step};
 use crate::uri::parse_uri;
 

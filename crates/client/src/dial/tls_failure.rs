@@ -38,13 +38,3 @@ pub(crate) fn is_transient(error: &io::Error) -> bool {
         None => !inner.is::<NoTls>() && !inner.is::<TlsOptionsError>(),
     }
 }
-
-/// Whether the server had a wrong certificate for its name, or none.
-pub(crate) fn is_certificate_error(error: &io::Error) -> bool {
-    error.get_ref().is_some_and(|inner| {
-        matches!(
-            inner.downcast_ref(),
-            Some(Error::InvalidCertificate(_) | Error::AlertReceived(AlertDescription::UnrecognisedName))
-        )
-    })
-}

@@ -93,6 +93,8 @@ pub(super) struct OutputBuffer {
     /// The position up to which the output has reached the operating system. It can be behind the bytes that the stream
     /// has accepted, because TLS and HTTP/2 have buffers of their own.
     flushed_until: u64,
+    /// The same position for a flush in the middle of the output, when the stream accepted only a part of it.
+    partly_flushed_until: u64,
     /// [`REUSE_WITHIN`] after the latest large flush.
     reuse_until: Option<Instant>,
     /// The error that ended writing.
@@ -108,6 +110,11 @@ impl OutputBuffer {
     /// written.
     pub(super) const fn has_written(&self, until: u64) -> bool {
         self.flushed_until >= until
+    }
+
+    /// The position up to which the output is known to have reached the operating system, even if more output waits.
+    pub(super) fn written_until(&self) -> u64 {
+        self.flushed_until.max(self.partly_flushed_until)
     }
 
     /// Whether all messages of the application are written and flushed.
@@ -149,6 +156,7 @@ impl OutputBuffer {
             match Pin::new(&mut *stream).poll_write(cx, &self.bytes[self.written..]) {
                 Poll::Pending => {
                     self.compact();
+                    self.flush_accepted(stream, cx)?;
                     return Ok(false);
                 }
                 Poll::Ready(Ok(0)) => return Err(ErrorKind::WriteZero.into()),
@@ -170,6 +178,15 @@ impl OutputBuffer {
             self.handle_flushed();
         }
         Ok(true)
+    }
+
+    /// Finds out whether the bytes that a blocked stream has accepted have reached the operating system.
+    fn flush_accepted(&mut self, stream: &mut Box<dyn Io>, cx: &mut Context<'_>) -> io::Result<()> {
+        let accepted = self.written_before + self.written as u64;
+        if accepted > self.written_until() && Pin::new(stream).poll_flush(cx)?.is_ready() {
+            self.partly_flushed_until = accepted;
+        }
+        Ok(())
     }
 
     /// Call this when the stream has flushed, and no output waits.

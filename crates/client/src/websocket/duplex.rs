@@ -110,7 +110,7 @@ impl Sink<OwnedMessage> for WebSocket {
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), ClientSendError>> {
         // The connection has ended. The flush still succeeds if all messages were written before, for example by the
         // receiving half of a `split`.
-        if self.outcome().is_some() && self.state.output.has_written_messages() {
+        if self.state.phase.has_ended() && self.state.output.has_written_messages() {
             return Poll::Ready(Ok(()));
         }
         self.poll_written(cx)
@@ -126,7 +126,7 @@ impl Sink<OwnedMessage> for WebSocket {
         let written = ready!(self.as_mut().poll_written(cx));
         // The server may already have answered the Close frame and closed the connection. After such a clean end,
         // closing succeeds even if the flush has failed.
-        let is_clean = self.outcome().is_some_and(|closed| closed.is_clean);
+        let is_clean = self.state.phase.outcome().is_some_and(|closed| closed.is_clean);
         Poll::Ready(if is_clean { Ok(()) } else { written })
     }
 }
@@ -135,7 +135,7 @@ impl WebSocket {
     fn poll_written(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), ClientSendError>> {
         let this = self.get_mut();
         let until = this.state.fed_until();
-        if this.outcome().is_some() && this.state.has_written(until) {
+        if this.state.phase.has_ended() && this.state.has_written(until) {
             return Poll::Ready(Ok(()));
         }
         let waker = this.waker_for_both_halves(|tasks| tasks.sending.register(cx.waker()));

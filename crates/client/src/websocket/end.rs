@@ -61,6 +61,20 @@ impl WebSocketEnd {
             timeout: None,
         }
     }
+
+    /// Whether the end was neither the application's close, nor a normal close by the server.
+    pub(super) fn is_failure(&self) -> bool {
+        match self.cause {
+            EndCause::Local => false,
+            EndCause::Peer => self.code != CloseCode::NORMAL && self.code != CloseCode::NO_STATUS,
+            _ => true,
+        }
+    }
+
+    /// The reason in the Close frame, unless it is empty.
+    pub(crate) fn given_reason(&self) -> Option<&str> {
+        if self.reason.is_empty() { None } else { Some(&self.reason) }
+    }
 }
 
 /// Leaves out the reason in the Close frame, because this text may be shown to end users.

@@ -17,6 +17,7 @@ mod unread;
 
 use std::fmt;
 use std::future::poll_fn;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use http::Response;
@@ -83,6 +84,9 @@ use crate::random::random;
 /// Dropping it closes the connection. The client first tries to send a Close frame with 1001 (1011 during a panic), but
 /// does not wait if the socket is full. To close properly, call [`close`](Self::close) and await
 /// [`closed`](Self::closed).
+///
+/// If the connection has failed and you drop the WebSocket without asking [`closed`](Self::closed) or
+/// [`outcome`](Self::outcome) why, it logs a warning with the cause.
 pub struct WebSocket {
     stream: Box<dyn Io>,
     /// The TCP socket below `stream`, if the client has opened it and shares it with no other stream.
@@ -99,6 +103,8 @@ pub struct WebSocket {
     shared_connection: Option<Box<SharedConnection>>,
     /// `None` until the WebSocket is used as a stream or sink.
     split_waker: Option<duplex::SplitWaker>,
+    /// Whether the owner has learned how the connection ended.
+    is_outcome_taken: AtomicBool,
 }
 
 /// The result of [`WebSocket::progress`].
@@ -140,6 +146,7 @@ impl WebSocket {
             response: Box::new(accepted.response),
             shared_connection: None,
             split_waker: None,
+            is_outcome_taken: AtomicBool::new(false),
         }
     }
 
@@ -325,7 +332,9 @@ impl WebSocket {
     /// still be received after the end.
     #[must_use]
     pub fn outcome(&self) -> Option<&WebSocketEnd> {
-        self.state.phase.outcome()
+        let outcome = self.state.phase.outcome()?;
+        self.is_outcome_taken.store(true, Ordering::Relaxed);
+        Some(outcome)
     }
 
     /// Waits until input has arrived or, if `until` is given, until all output up to this
@@ -342,9 +351,17 @@ impl WebSocket {
 impl Drop for WebSocket {
     /// `drop` cannot wait, but it can try once to write the Close frame.
     fn drop(&mut self) {
-        if !self.state.phase.has_ended() {
+        let Some(end) = self.state.phase.outcome() else {
             let code = if std::thread::panicking() { CloseCode::INTERNAL_ERROR } else { CloseCode::GOING_AWAY };
-            self.close_without_waiting(code, "");
+            return self.close_without_waiting(code, "");
+        };
+        if end.is_failure() && !*self.is_outcome_taken.get_mut() {
+            tracing::warn!(
+                peer = self.tcp.map(|tcp| tcp.peer.to_string()),
+                cause = end.to_string(),
+                close_reason = end.given_reason(),
+                "a WebSocket has ended unexpectedly"
+            );
         }
     }
 }
@@ -352,7 +369,8 @@ impl Drop for WebSocket {
 impl fmt::Debug for WebSocket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut socket = f.debug_struct("WebSocket");
-        socket.field("subprotocol", &self.subprotocol().map(redact::subprotocol)).field("closed", &self.outcome());
+        socket.field("subprotocol", &self.subprotocol().map(redact::subprotocol));
+        socket.field("closed", &self.state.phase.outcome());
         socket.field("waiting_bytes", &self.waiting_bytes()).finish_non_exhaustive()
     }
 }

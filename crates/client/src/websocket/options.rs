@@ -83,8 +83,8 @@ impl ConnectOptions {
 
     /// Sets when to send Pings; `None` turns them off, and silent servers are not detected.
     #[must_use]
-    pub fn with_keep_alive(mut self, keep_alive: Option<PingOptions>) -> Self {
-        self.socket.keep_alive = keep_alive;
+    pub fn with_keep_alive(mut self, keep_alive: impl Into<Option<PingOptions>>) -> Self {
+        self.socket.keep_alive = keep_alive.into();
         self
     }
 
@@ -175,8 +175,8 @@ impl WebSocketOptions {
 
     /// Sets when to send Pings; `None` turns them off, and silent servers are not detected.
     #[must_use]
-    pub fn with_keep_alive(self, keep_alive: Option<PingOptions>) -> Self {
-        Self { keep_alive, ..self }
+    pub fn with_keep_alive(self, keep_alive: impl Into<Option<PingOptions>>) -> Self {
+        Self { keep_alive: keep_alive.into(), ..self }
     }
 
     /// Sets the timeout of the opening handshake.
@@ -193,8 +193,8 @@ impl WebSocketOptions {
 
     /// Sets the longest total time of the closing handshake; `None`: no limit.
     #[must_use]
-    pub fn with_delivery_timeout(self, delivery_timeout: Option<Duration>) -> Self {
-        Self { delivery_timeout, ..self }
+    pub fn with_delivery_timeout(self, delivery_timeout: impl Into<Option<Duration>>) -> Self {
+        Self { delivery_timeout: delivery_timeout.into(), ..self }
     }
 
     /// Sets how long the server may read nothing while output waits.

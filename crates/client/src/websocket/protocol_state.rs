@@ -174,6 +174,11 @@ impl ProtocolState {
         self.output.has_written(until)
     }
 
+    /// The [position](Self::fed_until) up to which the operating system has the output.
+    pub(crate) fn written_until(&self) -> u64 {
+        self.output.written_until()
+    }
+
     /// Queues an automatic Ping.
     pub(super) fn ping(&mut self) {
         let payload = self.deadlines.ping(Instant::now());

@@ -30,14 +30,19 @@ impl Peer<TcpStream> {
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
     /// Reads the handshake request and accepts it.
-    pub(crate) async fn accept(mut stream: S) -> Self {
-        let (request, input) = read_request(&mut stream).await;
+    pub(crate) async fn accept(stream: S) -> Self {
+        Self::try_accept(stream).await.expect("the client hung up")
+    }
+
+    /// Returns `None` if the client drops the connection during the handshake.
+    pub(crate) async fn try_accept(mut stream: S) -> Option<Self> {
+        let (request, input) = try_read_request(&mut stream).await?;
         let parts = request.into_parts().0;
         let upgrade = UpgradeRequest::parse(&parts).unwrap();
         let mut answer = Vec::new();
         write_response_head(&upgrade.accept(None).unwrap(), &mut answer);
-        stream.write_all(&answer).await.unwrap();
-        Self::after_handshake(stream, http::Request::from_parts(parts, ()), input)
+        stream.write_all(&answer).await.ok()?;
+        Some(Self::after_handshake(stream, http::Request::from_parts(parts, ()), input))
     }
 
     /// `input` are the bytes that followed the request.
@@ -81,10 +86,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
         self.try_send_text(text).await.unwrap();
     }
 
-    /// Fails if the client has dropped the connection.
+    /// Fails if the client has closed or dropped the connection.
     pub(crate) async fn try_send_text(&mut self, text: &str) -> std::io::Result<()> {
         let mut output = Vec::new();
-        self.connection.send_text(text, &mut output).unwrap();
+        self.connection.send_text(text, &mut output).map_err(std::io::Error::other)?;
         self.stream.write_all(&output).await
     }
 
@@ -102,11 +107,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
 
 /// Reads a request head. Also returns the bytes that were read beyond it.
 pub(crate) async fn read_request<S: AsyncRead + Unpin>(stream: &mut S) -> (http::Request<()>, Vec<u8>) {
+    try_read_request(stream).await.expect("the client hung up")
+}
+
+async fn try_read_request<S: AsyncRead + Unpin>(stream: &mut S) -> Option<(http::Request<()>, Vec<u8>)> {
     let (limits, mut input) = (HeadLimits::DEFAULT.with_max_bytes(1 << 16).with_max_target_bytes(1 << 15), Vec::new());
     loop {
-        assert!(stream.read_buf(&mut input).await.unwrap() > 0, "the client hung up");
+        if stream.read_buf(&mut input).await.unwrap() == 0 {
+            return None;
+        }
         if let Some((request, used)) = parse_head(&input, limits).unwrap() {
-            return (request, input.split_off(used));
+            return Some((request, input.split_off(used)));
         }
     }
 }
