@@ -42,6 +42,7 @@ mod error;
 mod headers;
 #[doc(hidden)]
 pub mod hooks;
+mod outage_log;
 mod outages;
 mod persistent;
 mod random;

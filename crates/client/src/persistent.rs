@@ -108,7 +108,7 @@ impl PersistentWebSocket {
     /// yes.
     #[must_use]
     pub fn with_outage_log(mut self, outage_log: bool) -> Self {
-        self.outages.is_logged = outage_log;
+        self.outages.log.is_enabled = outage_log;
         self
     }
 
@@ -150,7 +150,7 @@ impl PersistentWebSocket {
                 },
                 PersistentState::Open(socket) => tokio::select! {
                     biased;
-                    () = self.outages.await_recovery() => {}
+                    () = self.outages.log.await_recovery() => {}
                     message = socket.recv() => match message {
                         Some(message) => return Some(WebSocketEvent::Message(message)),
                         None => break Reason::Closed(socket.closed().await.clone()),

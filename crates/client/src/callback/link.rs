@@ -77,7 +77,7 @@ impl Link {
             Some(command) = application.commands.queue.recv() => self.handle_command(command, application, outages),
             Some(info) = application.infos.recv(), if takes_infos => self.deliver_infos(info, application),
             () = self.login.await_timeout() => {}
-            () = outages.await_recovery() => {}
+            () = outages.log.await_recovery() => {}
         }
         self.settle_written();
         self.deliver_input(application);

@@ -27,6 +27,7 @@ use super::socket::SharedStream;
 use crate::attempts::ConnectAttempts;
 use crate::dial::{H2, HTTP_11, dial, within};
 use crate::error::{ConnectError, Step};
+use crate::outage_log::{HTTP_CLIENT, OutageLog};
 
 /// If the server closes an unused connection sooner than this, the close counts as a failed attempt. A later close
 /// counts as the server's normal idle timeout.
@@ -45,6 +46,7 @@ pub(super) struct ConnectionDriver {
     /// The tasks that run HTTP: one for the open connection, and one for each older HTTP/2 connection that still serves
     /// streams after GOAWAY.
     sessions: JoinSet<()>,
+    log: OutageLog,
 }
 
 /// A newly opened connection and the future that runs HTTP on it. `report` receives the reason when the connection
@@ -88,7 +90,8 @@ struct PlannedRetry {
 
 impl ConnectionDriver {
     pub(super) fn new(inner: Arc<ConnectionInner>, events: broadcast::Sender<Event>) -> Self {
-        Self { inner, events, attempts: ConnectAttempts::default(), failures: 0, sessions: JoinSet::new() }
+        let log = OutageLog::new(HTTP_CLIENT, inner.options.outage_log, Some(&inner.origin));
+        Self { inner, events, attempts: ConnectAttempts::default(), failures: 0, sessions: JoinSet::new(), log }
     }
 
     /// Connects again and again until the connection is closed or no attempt is left.
@@ -132,7 +135,7 @@ impl ConnectionDriver {
     /// follows, with an error if the connection has broken before its first answer.
     async fn run_session(
         &mut self,
-        OpenedLink { link, session, report }: OpenedLink,
+        OpenedLink { link, session, mut report }: OpenedLink,
     ) -> ControlFlow<Option<ConnectError>> {
         let opened_at = Instant::now();
         self.handle_open(&link);
@@ -141,7 +144,11 @@ impl ConnectionDriver {
         while self.sessions.try_join_next().is_some() {}
         self.sessions.spawn(session);
 
-        let Ok(reason) = report.await else {
+        let reported = tokio::select! {
+            reported = &mut report => reported,
+            () = self.log.await_recovery() => report.await,
+        };
+        let Ok(reason) = reported else {
             // The session was dropped without a report: it has panicked, or has run into a timeout while closing.
             return ControlFlow::Break(None);
         };
@@ -163,6 +170,8 @@ impl ConnectionDriver {
     fn handle_open(&mut self, link: &Arc<HttpLink>) {
         let protocol = link.protocol;
         self.attempts.handle_open();
+        self.log.handle_open();
+        self.inner.set_outage(None);
         self.inner.phase.send_replace(DriverPhase::Up(link.clone()));
         tracing::debug!(host = self.inner.origin.host(), ?protocol, "connected");
         self.inner.notify(&ObserverEvent::Up(protocol));
@@ -178,7 +187,9 @@ impl ConnectionDriver {
         let loss = LossKind::classify(&reason, &killed, link, opened_at);
         if loss.was_success {
             self.failures = 0;
+            self.log.log_recovery();
         }
+        self.log.handle_end();
         self.inner.notify(&ObserverEvent::Down(&reason, &killed));
 
         // Make this copy before `count_failure` counts the loss in `self.attempts`.
@@ -191,6 +202,11 @@ impl ConnectionDriver {
         } else {
             self.count_failure(None)
         };
+
+        // A WebSocket reports its own end.
+        if !loss.was_success && !matches!(reason, Lost::Cancelled | Lost::WebSocket(_)) {
+            self.report_outage(Arc::new(RequestError::Lost(reason.to_string()).into()), retry_in);
+        }
 
         let inner = &self.inner;
         tracing::debug!(host = inner.origin.host(), %reason, killed = killed.len(), ?retry_in, "the connection is lost");
@@ -225,8 +241,19 @@ impl ConnectionDriver {
         self.inner.notify(&ObserverEvent::Failed(&error));
         let retry_in = self.count_failure(Some(&error));
         tracing::debug!(host = self.inner.origin.host(), %error, ?retry_in, "no connection");
+        self.report_outage(error.clone(), retry_in);
         let _ = self.events.send(Event::Failed { error, retry_in });
         retry_in
+    }
+
+    /// Logs the cause of an outage, and keeps it for the errors of requests.
+    fn report_outage(&mut self, cause: Arc<ConnectError>, retry_in: Option<Duration>) {
+        if retry_in.is_some() {
+            self.log.log_failure(&cause, None);
+        } else if self.inner.options.retry.max_retries > 0 {
+            self.log.log_giving_up(&cause, None);
+        }
+        self.inner.set_outage(Some(cause));
     }
 
     /// Counts a failed attempt or a lost connection, and returns the delay before the next attempt. `None` if no

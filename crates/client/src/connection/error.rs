@@ -17,16 +17,17 @@ pub enum RequestError {
     #[error("the request cannot be sent: {0}")]
     Invalid(String),
     /// The queue of requests has reached [`max_waiting_requests`](super::ConnectionOptions::max_waiting_requests).
-    /// Nothing was sent.
-    #[error("the request queue is full: {0} requests are waiting")]
-    TooManyWaiting(usize),
+    /// Nothing was sent. During an outage it contains the last error.
+    #[error("the request queue is full: {} requests are waiting{}", .0, because(.1.as_deref()))]
+    TooManyWaiting(usize, Option<Arc<ConnectError>>),
     /// There was no connection, or no free stream on it, within
-    /// [`wait_timeout`](super::ConnectionOptions::wait_timeout). The server has not processed the request.
-    #[error("no connection was available within {0:?}")]
-    NotUp(Duration),
+    /// [`wait_timeout`](super::ConnectionOptions::wait_timeout). The server has not processed the request. During an
+    /// outage it contains the last error.
+    #[error("no connection was available within {:?}{}", .0, because(.1.as_deref()))]
+    NotUp(Duration, Option<Arc<ConnectError>>),
     /// The connection was closed by the application, or no attempt to connect is left. In the second case it contains
     /// the last error.
-    #[error("the connection is closed{}", .0.as_ref().map(|error| format!(": {error}")).unwrap_or_default())]
+    #[error("the connection is closed{}", because(.0.as_deref()))]
     Over(Option<Arc<ConnectError>>),
     /// The HTTP/1.1 connection became a WebSocket or a [`Tunnel`](super::Tunnel), and cannot carry other requests.
     #[error("the connection was upgraded: over HTTP/1.1 it cannot carry other requests")]
@@ -51,9 +52,13 @@ impl RequestError {
     pub(crate) const fn is_transient(&self) -> bool {
         match self {
             Self::Invalid(_) | Self::Over(_) | Self::Taken | Self::TooLarge(_) => false,
-            Self::TooManyWaiting(_) | Self::NotUp(_) | Self::Lost(_) | Self::Reset(_) | Self::TimedOut(_) => true,
+            Self::TooManyWaiting(..) | Self::NotUp(..) | Self::Lost(_) | Self::Reset(_) | Self::TimedOut(_) => true,
         }
     }
+}
+
+fn because(cause: Option<&ConnectError>) -> String {
+    cause.map(|error| format!(": {error}")).unwrap_or_default()
 }
 
 /// Why a connection was lost.

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use http::HeaderValue;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use wingbeat_websocket::handshake::WebSocketUri;
@@ -27,6 +28,8 @@ pub(super) struct ConnectionInner {
     /// Cancelled when the application closes the connection or drops the last handle.
     pub(super) closing: CancellationToken,
     pub(super) queue: WaitingRequests,
+    /// The latest failure since a connection was last opened.
+    outage: Mutex<Option<Arc<ConnectError>>>,
     last_id: AtomicU64,
 }
 
@@ -55,6 +58,7 @@ impl ConnectionInner {
             phase,
             closing,
             queue: WaitingRequests::default(),
+            outage: Mutex::new(None),
             last_id: AtomicU64::new(0),
         }
     }
@@ -69,6 +73,14 @@ impl ConnectionInner {
         tracing::debug!(host = self.origin.host(), port = self.origin.port(), ?step, "connecting");
         self.phase.send_replace(DriverPhase::Step(step));
         self.notify(&ObserverEvent::Step(step));
+    }
+
+    pub(super) fn outage(&self) -> Option<Arc<ConnectError>> {
+        self.outage.lock().clone()
+    }
+
+    pub(super) fn set_outage(&self, cause: Option<Arc<ConnectError>>) {
+        *self.outage.lock() = cause;
     }
 
     pub(super) fn next_id(&self) -> StreamId {

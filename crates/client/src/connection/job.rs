@@ -182,7 +182,7 @@ impl RequestTicket {
         let status = watch::Sender::default();
         let job =
             RequestJob { id, head, upload, replies: sender, refusals: 0, is_answered: false, status: status.clone() };
-        inner.queue.push(job, inner.options.max_waiting_requests, inner.free_streams());
+        inner.queue.push(job, inner.options.max_waiting_requests, inner.free_streams(), inner.outage());
         let deadline = deadline_after(Instant::now(), inner.options.wait_timeout);
         Self { id, inner: inner.clone(), replies, status, deadline, cookie_url }
     }
@@ -293,7 +293,7 @@ async fn failure(status: &watch::Sender<RequestStatus>, deadline: Instant, inner
             _ = changes.changed() => {}
             () = grace.until(is_waiting.then_some(deadline)) => status.send_modify(|status| {
                 if !status.is_sent {
-                    status.error.get_or_insert(RequestError::NotUp(inner.options.wait_timeout));
+                    status.error.get_or_insert(RequestError::NotUp(inner.options.wait_timeout, inner.outage()));
                 }
             }),
         }

@@ -56,6 +56,9 @@ pub struct ConnectionOptions {
     /// The largest body that [`Exchange::response`](super::Exchange::response) and
     /// [`Connection::get`](super::Connection::get) accept, in bytes. A larger one is an error. Default: 16 MiB.
     pub max_body_bytes: usize,
+    /// Whether to log outages, and the end of the attempts to reconnect. With [`Retry::never`], the waiting requests get
+    /// the error instead. Default: yes.
+    pub outage_log: bool,
     /// The cookie store. Default: none, cookies are ignored.
     pub cookies: Option<CookieKeeper>,
     /// A function that is called for each [`ObserverEvent`]. Default: none.
@@ -137,6 +140,12 @@ impl ConnectionOptions {
         Self { cookies: Some(CookieKeeper(cookies)), ..self }
     }
 
+    /// Sets whether to log outages, and the end of the attempts to reconnect.
+    #[must_use]
+    pub fn with_outage_log(self, outage_log: bool) -> Self {
+        Self { outage_log, ..self }
+    }
+
     /// Calls `observer` for each event of the connection and its requests. It runs on the connection's tasks, so it
     /// must not block.
     #[must_use]
@@ -163,6 +172,7 @@ impl Default for ConnectionOptions {
             max_unread_bytes: 1 << 20,
             max_head_bytes: 64 << 10,
             max_body_bytes: 16 << 20,
+            outage_log: true,
             cookies: None,
             observer: None,
         }

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::pin::pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -11,6 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::error::RequestError;
 use super::event::StreamId;
 use super::job::RequestJob;
+use crate::error::ConnectError;
 
 #[derive(Default)]
 pub(super) struct WaitingRequests(Mutex<WaitingRequestsState>);
@@ -35,10 +37,16 @@ impl WaitingRequests {
 
     /// Adds a new request, or fails it if the queue is full. The queue holds `max_waiting` requests, plus one for each
     /// of the `free_streams`, because those requests are about to be sent.
-    pub(super) fn push(&self, job: RequestJob, max_waiting: usize, free_streams: usize) {
+    pub(super) fn push(
+        &self,
+        job: RequestJob,
+        max_waiting: usize,
+        free_streams: usize,
+        outage: Option<Arc<ConnectError>>,
+    ) {
         let mut state = self.lock();
         if state.closed.is_none() && state.jobs.len() >= max_waiting.saturating_add(free_streams) {
-            return job.fail(RequestError::TooManyWaiting(max_waiting));
+            return job.fail(RequestError::TooManyWaiting(max_waiting, outage));
         }
         state.insert(job);
     }

@@ -12,6 +12,7 @@ use wingbeat_websocket::{CloseCode, Message, OwnedMessage};
 use super::inner::ConnectionInner;
 use crate::attempts::ConnectAttempts;
 use crate::error::{ClientSendError, ConnectError};
+use crate::outage_log::{OutageLog, WEBSOCKET_CLIENT};
 use crate::websocket::WebSocket;
 use crate::websocket::end::{EndCause, WebSocketEnd};
 use crate::websocket::options::WebSocketOptions;
@@ -23,6 +24,8 @@ use crate::websocket::options::WebSocketOptions;
 /// [`Retry`](super::Retry), and start again after a WebSocket that lasted 5 s. The count for `max_retries` also starts
 /// again after a received message. Messages are never repeated, and sending fails while there is no WebSocket: only the
 /// application knows which messages are still valid.
+///
+/// It logs each outage, and an end that the application has not requested.
 pub struct ReconnectingWebSocket {
     inner: Arc<ConnectionInner>,
     path: String,
@@ -34,6 +37,8 @@ pub struct ReconnectingWebSocket {
     /// The number of lost WebSockets and failed attempts to reopen since the last received message.
     /// `Retry::max_retries` limits this number.
     failures: u32,
+    /// While the WebSocket reopens, `reopening` has the log.
+    log: OutageLog,
     error: Option<ConnectError>,
     /// Whether the application has called `close`. The `WebSocketEnd` of the last WebSocket does not show this if that
     /// WebSocket had already ended before the call.
@@ -51,6 +56,7 @@ struct ReopenOutcome {
     reopened: Result<WebSocket, ConnectError>,
     attempts: ConnectAttempts,
     failures: u32,
+    log: OutageLog,
 }
 
 impl ReconnectingWebSocket {
@@ -63,6 +69,7 @@ impl ReconnectingWebSocket {
         let socket = inner.websocket(&path, &options).await?;
         let mut attempts = ConnectAttempts::default();
         attempts.handle_open();
+        let log = OutageLog::new(WEBSOCKET_CLIENT, inner.options.outage_log, Some(&inner.origin));
         Ok(Self {
             inner,
             path,
@@ -72,6 +79,7 @@ impl ReconnectingWebSocket {
             reopening: None,
             attempts,
             failures: 0,
+            log,
             error: None,
             is_closed: false,
         })
@@ -83,40 +91,64 @@ impl ReconnectingWebSocket {
     pub async fn recv(&mut self) -> Option<OwnedMessage> {
         loop {
             if let Some(reopening) = &mut self.reopening {
-                let ReopenOutcome { reopened, attempts, failures } = reopening.await;
+                let ReopenOutcome { reopened, attempts, failures, log } = reopening.await;
                 self.reopening = None;
                 self.attempts = attempts;
                 self.failures = failures;
+                self.log = log;
                 match reopened {
                     Ok(mut socket) => {
                         let lost = self.socket.outcome().expect("it has ended, or no other would be opened");
                         (self.resume)(&mut socket, lost);
                         self.socket = socket;
+                        self.log.handle_open();
                     }
                     Err(error) => {
+                        if !self.is_end_requested() {
+                            self.log.log_giving_up(&error, None);
+                        }
                         self.error = Some(error);
                         return None;
                     }
                 }
             }
-            if let Some(message) = self.socket.recv().await {
+            let message = tokio::select! {
+                biased;
+                () = self.log.await_recovery() => continue,
+                message = self.socket.recv() => message,
+            };
+            if message.is_some() {
                 self.failures = 0;
-                return Some(message);
+                return message;
             }
-            if !self.should_reopen() {
+            if !self.handle_end() {
                 return None;
             }
+            let log = std::mem::take(&mut self.log);
             let inner = self.inner.clone();
             let path = self.path.clone();
             let options = self.options.clone();
-            self.reopening = Some(Box::pin(reopen(inner, path, options, self.attempts, self.failures)));
+            self.reopening = Some(Box::pin(reopen(inner, path, options, self.attempts, self.failures, log)));
         }
     }
 
-    /// Whether another WebSocket follows the one that has just ended.
-    fn should_reopen(&self) -> bool {
-        let is_over = self.is_closed || self.error.is_some() || self.inner.closing.is_cancelled();
-        !is_over && self.socket.outcome().is_some_and(is_lost)
+    /// Logs the end of the current WebSocket, and returns whether another one follows.
+    fn handle_end(&mut self) -> bool {
+        let Some(end) = self.socket.outcome() else { return false };
+        if self.is_end_requested() || self.error.is_some() || end.cause == EndCause::Local {
+            return false;
+        }
+        self.log.handle_end();
+        if end.cause == EndCause::Peer && end.code == CloseCode::NORMAL {
+            self.log.log_giving_up(end, Some(end));
+            return false;
+        }
+        self.log.log_failure(end, Some(end));
+        true
+    }
+
+    fn is_end_requested(&self) -> bool {
+        self.is_closed || self.inner.closing.is_cancelled()
     }
 
     /// Sends a message, and waits until it is written, like [`WebSocket::send`].
@@ -155,15 +187,6 @@ impl ReconnectingWebSocket {
     }
 }
 
-/// Whether the WebSocket ended without the intention of either side.
-fn is_lost(closed: &WebSocketEnd) -> bool {
-    match closed.cause {
-        EndCause::Local => false,
-        EndCause::Peer => closed.code != CloseCode::NORMAL,
-        EndCause::Protocol(_) | EndCause::Silent | EndCause::Stalled | EndCause::Lost | EndCause::Io(_) => true,
-    }
-}
-
 /// Tries to open a new WebSocket, with a delay before each attempt, until one succeeds or no more are allowed.
 async fn reopen(
     inner: Arc<ConnectionInner>,
@@ -171,6 +194,7 @@ async fn reopen(
     options: WebSocketOptions,
     mut attempts: ConnectAttempts,
     mut failures: u32,
+    mut log: OutageLog,
 ) -> ReopenOutcome {
     let retry = &inner.options.retry;
     // The error of the latest attempt to reopen.
@@ -179,7 +203,7 @@ async fn reopen(
         let mut backoff = retry.backoff;
         // The last attempt timed out while it waited for the HTTP connection, which has a backoff of its own. Use the
         // shortest delay here, so that the two backoffs do not add up.
-        if matches!(error, Some(ConnectError::Stream(super::RequestError::NotUp(_)))) {
+        if matches!(error, Some(ConnectError::Stream(super::RequestError::NotUp(..)))) {
             backoff.max = backoff.max.min(backoff.first);
         }
         let delay = attempts.handle_end(backoff, error.as_ref());
@@ -198,11 +222,14 @@ async fn reopen(
         match inner.websocket(&path, &options).await {
             Ok(socket) => break Ok(socket),
             Err(failed) if !failed.is_transient() => break Err(failed),
-            Err(failed) => error = Some(failed),
+            Err(failed) => {
+                log.log_failure(&failed, None);
+                error = Some(failed);
+            }
         }
     };
     attempts.handle_open();
-    ReopenOutcome { reopened, attempts, failures }
+    ReopenOutcome { reopened, attempts, failures, log }
 }
 
 impl fmt::Debug for ReconnectingWebSocket {

@@ -98,7 +98,7 @@ impl ConnectionInner {
         let (head, mut http2_body) = loop {
             let reply = match timeout_at(deadline, self.closing.run_until_cancelled(ticket.recv())).await {
                 // If both the wait timeout and the handshake timeout have expired, report the handshake timeout.
-                Ok(Some(Err(RequestError::NotUp(_)))) if Instant::now() >= deadline && self.is_up(&link) => {
+                Ok(Some(Err(RequestError::NotUp(..)))) if Instant::now() >= deadline && self.is_up(&link) => {
                     return Err(ConnectError::TimedOut { step: Step::Handshake, limit });
                 }
                 Ok(Some(reply)) => reply?,

@@ -113,7 +113,7 @@ async fn a_server_that_refuses_every_stream_is_asked_with_growing_delays() {
     };
     tokio::select! {
         () = server => panic!("the client does not pause"),
-        asked = connection.get("/") => assert!(matches!(asked, Err(RequestError::NotUp(_))), "{asked:?}"),
+        asked = connection.get("/") => assert!(matches!(asked, Err(RequestError::NotUp(..))), "{asked:?}"),
     }
     assert_eq!(begin.elapsed().as_secs(), 30);
     assert!((8..=12).contains(&count), "{count}");

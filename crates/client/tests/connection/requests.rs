@@ -208,7 +208,7 @@ async fn cl_gn27_an_unread_stream_does_not_block_others() {
         let request = Request::get("/5").body(Bytes::new()).unwrap();
         connection.request(request).await
     });
-    assert!(matches!(fifth, Err(RequestError::NotUp(_))), "{fifth:?}");
+    assert!(matches!(fifth, Err(RequestError::NotUp(..))), "{fifth:?}");
     drop((unread, also_unread, fourth));
 }
 

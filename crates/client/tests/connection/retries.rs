@@ -68,8 +68,8 @@ async fn cl_gn3_gn14_waiting_requests_have_a_timeout_and_a_limit() {
     let _held = dials.next().await;
     let begin = Instant::now();
     let (first, second) = tokio::join!(connection.get("/"), connection.get("/"));
-    assert!(matches!(first, Err(RequestError::NotUp(_))), "{first:?}");
-    assert!(matches!(second, Err(RequestError::TooManyWaiting(1))), "{second:?}");
+    assert!(matches!(first, Err(RequestError::NotUp(..))), "{first:?}");
+    assert!(matches!(second, Err(RequestError::TooManyWaiting(1, None))), "{second:?}");
     assert_eq!(begin.elapsed().as_secs(), 30);
 }
 

@@ -90,7 +90,7 @@ async fn the_wait_timeout_holds_in_every_state() {
     for situation in SITUATIONS {
         let ((connection, _held), begin) = (enter(situation).await, Instant::now());
         for error in in_time(ask_all(&connection)).await {
-            assert!(matches!(error, ConnectError::Stream(RequestError::NotUp(_))), "{situation:?}: {error}");
+            assert!(matches!(error, ConnectError::Stream(RequestError::NotUp(..))), "{situation:?}: {error}");
         }
         assert_eq!(begin.elapsed().as_secs(), 7, "{situation:?}");
     }

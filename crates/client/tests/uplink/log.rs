@@ -7,10 +7,11 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::Level;
 use wingbeat_client::callback::{Client, ClientContext, Options, spawn};
-use wingbeat_client::{CloseCode, Message, PersistentWebSocket, WebSocket};
+use wingbeat_client::connection::{ConnectionOptions, Retry};
+use wingbeat_client::{Backoff, CloseCode, Message, PersistentWebSocket, WebSocket, WebSocketOptions};
 
-use super::{OUTAGE, RECOVERY, SECOND, SECRET, target};
-use crate::connection::dials::{Dials, answer, dials};
+use super::{GAVE_UP, OUTAGE, RECOVERY, SECOND, SECRET, target};
+use crate::connection::dials::{Dials, answer, dials, open, open_with};
 use crate::support::{Log, Peer};
 
 /// A client with the default callbacks.
@@ -145,4 +146,67 @@ async fn a_plain_websocket_logs_a_failure_unless_its_owner_asks_for_it() {
         tokio::join!(client, close_after(SECOND, code, "", &mut dials));
         assert_lines(&log.text(), if is_logged { &[&["WARN", "closed with 1011"]] } else { &[] });
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connection_logs_its_outage_and_requests_name_the_cause() {
+    let log = Log::default();
+    let _listening = log.listen(Level::INFO);
+    let mut options = ConnectionOptions::default();
+    options.max_waiting_requests = 1;
+    let (connection, _events, mut dials) = open_with(options);
+    let server = async {
+        loop {
+            dials.next().await.refuse();
+        }
+    };
+    let requests = async {
+        sleep(SECOND).await;
+        tokio::join!(connection.get("/"), connection.get("/"))
+    };
+    let (late, excess) = tokio::select! {
+        biased;
+        () = server => unreachable!(),
+        results = requests => results,
+    };
+    for error in [late.unwrap_err(), excess.unwrap_err()] {
+        assert!(error.to_string().ends_with("connection refused"), "{error}");
+    }
+    let _stream = dials.accept().await;
+    sleep(6 * SECOND).await;
+    assert_lines(&log.text(), &[&["an HTTP client has no connection", "refused"], &["an HTTP client has reconnected"]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connection_logs_that_it_gives_up_unless_it_never_retries() {
+    let expected: [&[&[&str]]; 2] = [&[], &[&["has no connection"], &["an HTTP client has given up", "refused"]]];
+    for (max_retries, expected) in (0..).zip(expected) {
+        let log = Log::default();
+        let _listening = log.listen(Level::INFO);
+        let retry = Retry::new(Backoff::DEFAULT, max_retries);
+        let (connection, _events, mut dials) = open_with(ConnectionOptions::default().with_retry(retry));
+        for _ in 0..=max_retries {
+            dials.next().await.refuse();
+        }
+        connection.closed().await;
+        assert_lines(&log.text(), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kept_websocket_logs_its_outage_and_its_end() {
+    let log = Log::default();
+    let _listening = log.listen(Level::INFO);
+    let (connection, _events, mut dials) = open();
+    let server = async {
+        close_after(SECOND, 1012, "", &mut dials).await;
+        close_after(6 * SECOND, 1000, "", &mut dials).await;
+    };
+    let client = async {
+        let mut socket = connection.keep_websocket("/", WebSocketOptions::default(), |_, _| {}).await.unwrap();
+        assert_eq!(socket.recv().await, None);
+        assert_eq!(socket.recv().await, None);
+    };
+    tokio::join!(server, client);
+    assert_lines(&log.text(), &[&[OUTAGE, "with 1012"], &[RECOVERY], &[GAVE_UP, "with 1000"]]);
 }
