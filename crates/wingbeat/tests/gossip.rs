@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use server::games::Registered;
 use server::network::{Network, Output, SocketId};
 use tokio::sync::mpsc;
-use wingbeat::client::callback::{End, Options, Reason, start};
+use wingbeat::client::callback::{End, Options, Reason, spawn, start};
 use wingbeat::client::{Backoff, Message};
 
 /// The network with a simulated clock.
@@ -406,16 +406,12 @@ async fn cl_gv3_a_game_comes_back_when_the_server_said_it_would() {
     let socket = GossipSocket::new(Listener(told), Credentials::new("Ann", "x"));
     let backoff = Backoff::new(Duration::ZERO, Duration::ZERO);
     let ann = start(socket, url, Options::default().with_backoff(backoff)).await.unwrap();
-    // The answer to a request shows that the game is logged in. The test uses an invalid request, because the client
-    // reports only failures.
-    let empty = || Command::SignIn { name: String::new() };
-    ann.info(empty()).unwrap();
-    assert!(matches!(events.recv().await, Some(GameEvent::Failure(_))));
     let begin = Instant::now();
     server.restart(Duration::from_secs(1));
     while ann.send(Message::Text("{}")).await.is_ok() {}
-    // The client keeps the request until it is connected again.
-    ann.info(empty()).unwrap();
+    // The client keeps the request until it is logged in again. The test uses an invalid request, because the client
+    // reports only failures.
+    ann.info(Command::SignIn { name: String::new() }).unwrap();
     while events.recv().await != Some(GameEvent::Failure("players/sign-in: Name cannot be empty".to_owned())) {}
     let away = begin.elapsed();
     assert!(away >= Duration::from_secs(1) && away < GossipSocket::<Listener>::RECONNECT_DELAY, "{away:?}");
@@ -433,9 +429,6 @@ async fn two_games_chat() {
         async { (starting.await.unwrap(), events) }
     };
     let (ann, mut ann_hears) = connect("Ann", "secret").await;
-    // Ann gets events about other games only after her login. The answer to this request shows that she is logged in.
-    ann.info(Command::SignIn { name: String::new() }).unwrap();
-    assert!(matches!(ann_hears.recv().await, Some(GameEvent::Failure(_))));
     let (bob, mut bob_hears) = connect("Bob", "secret").await;
     assert_eq!(ann_hears.recv().await, Some(GameEvent::Game("Bob".to_owned(), true)));
     let [gossip, eve, fay, hello] = ["gossip", "Eve", "Fay", "hello, żółć"].map(str::to_owned);
@@ -456,7 +449,8 @@ async fn two_games_chat() {
     let tell = Tell { from_game: "Bob".to_owned(), from_name: fay, to_name: eve, message: hello };
     assert_eq!(ann_hears.recv().await, Some(GameEvent::Tell(tell)));
     // After a login with a wrong secret, the client does not reconnect.
-    let (mallory, mut mallory_hears) = connect("Ann", "wrong").await;
+    let (told, mut mallory_hears) = mpsc::unbounded_channel();
+    let mallory = spawn(GossipSocket::new(Listener(told), Credentials::new("Ann", "wrong")), url, Options::default());
     assert_eq!(mallory_hears.recv().await, Some(GameEvent::Failure("authenticate: invalid credentials".to_owned())));
-    assert!(matches!(mallory.ended().await, End::Stopped(Reason::Closed(_))));
+    assert_eq!(mallory.ended().await, End::Stopped(Reason::LoginFailed("invalid credentials".to_owned())));
 }

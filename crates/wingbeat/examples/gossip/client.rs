@@ -1,14 +1,18 @@
 //! A client for the Gossip network, which connects games. Its interface is similar to `Gossip.Socket` of the Elixir
 //! client: the game names its players and handles events from other games. The client logs in, answers heartbeats, and
 //! reconnects after a restart of the server. The names of events and fields are those of the network's protocol.
+//! docs/guide/uplink.md shows how a server uses such a client.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use wingbeat::client::callback::{Client, ClientContext, Disconnected, Next, Target};
+use wingbeat::client::Message;
+use wingbeat::client::callback::{Client, ClientContext, Disconnected, Next, Reason, Target, Unsent};
 use wingbeat::client::http::Response;
-use wingbeat::client::{CloseCode, Message};
+
+/// How long the server may take to answer the login.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The callbacks of a game.
 pub(crate) trait Game: Send + 'static {
@@ -49,6 +53,11 @@ pub(crate) trait Game: Send + 'static {
     /// Called when a request has failed.
     fn handle_failure(&mut self, event: &str, error: &str) {
         let _ = (event, error);
+    }
+
+    /// Called with the requests that the client has accepted and could not send.
+    fn handle_unsent(&mut self, unsent: Unsent<Command>) {
+        eprintln!("not sent to the network: {unsent:?}");
     }
 }
 
@@ -145,15 +154,16 @@ impl<G: Game> GossipSocket<G> {
     fn handle_incoming(&mut self, heard: Incoming, cx: &mut ClientContext<'_>) -> Result<(), serde_json::Error> {
         let Incoming { event, status, error, payload } = heard;
         if status.as_deref() == Some("failure") {
-            self.game.handle_failure(&event, error.as_deref().unwrap_or("no reason"));
+            let error = error.as_deref().unwrap_or("no reason");
+            self.game.handle_failure(&event, error);
             if event == "authenticate" {
-                // A login with the same credentials would fail again.
-                cx.close(CloseCode::NORMAL, "");
+                cx.fail_login(error);
             }
             return Ok(());
         }
         let game = |payload: &Value| payload["game"].as_str().unwrap_or_default().to_owned();
         match &*event {
+            "authenticate" => cx.finish_login(),
             "heartbeat" => send_json(cx, &json!({ "event": event, "payload": { "players": self.game.players() } })),
             "restart" => self.downtime = payload["downtime"].as_f64().and_then(|s| Duration::try_from_secs_f64(s).ok()),
             "channels/broadcast" => self.game.handle_broadcast(serde_json::from_value(payload)?),
@@ -175,6 +185,8 @@ impl<G: Game> Client for GossipSocket<G> {
 
     fn handle_connect(&mut self, _: &Response<()>, cx: &mut ClientContext<'_>) {
         self.downtime = None;
+        // Requests wait until the server has accepted this login.
+        cx.begin_login(LOGIN_TIMEOUT);
         let payload = json!({
             "client_id": self.credentials.client_id,
             "client_secret": self.credentials.client_secret,
@@ -203,10 +215,18 @@ impl<G: Game> Client for GossipSocket<G> {
     }
 
     async fn handle_disconnect(&mut self, disconnected: &Disconnected, _: &mut Target) -> Next {
+        if let Reason::LoginFailed(_) = disconnected.reason {
+            // A login with the same credentials would fail again.
+            return Next::Stop;
+        }
         match disconnected.advice() {
             Next::Stop => Next::Stop,
             Next::Reconnect(delay) => Next::Reconnect(self.downtime.take().unwrap_or(Self::RECONNECT_DELAY) + delay),
         }
+    }
+
+    fn handle_unsent(&mut self, unsent: Unsent<Command>) {
+        self.game.handle_unsent(unsent);
     }
 }
 

@@ -85,5 +85,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         _ = signals.recv() => server.restart(Duration::from_secs(30)),
     }
     server.running.drain(Drain::default()).await;
+    for game in [tavern, castle] {
+        game.stop();
+        game.ended().await;
+    }
     Ok(())
 }
