@@ -2,7 +2,6 @@
 //! its subject, so it compiles without hidden lines.
 
 mod chat_channel;
-pub mod conversation;
 pub mod feed;
 pub mod game;
 pub mod list;
