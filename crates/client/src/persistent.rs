@@ -24,12 +24,12 @@ use crate::websocket::end::EndCause;
 /// tries again after every failure and every close code of the server, with the delays of [`Backoff`] and the server's
 /// `Retry-After`. To give up, check the reason in [`WebSocketEvent::Disconnected`] and leave your loop.
 ///
-/// It logs a warning with the cause when an outage begins. It logs the end of the outage at `info`, once a new connection
-/// has lasted 5 s.
+/// It logs a warning with the cause when an outage begins. It logs the end of the outage at `info`, once a new
+/// connection has lasted 5 s.
 ///
 /// No task runs in the background: it connects only while you await [`recv`](Self::recv). It has no queue of messages:
-/// [`send`](Self::send) either writes a message or fails. It never repeats one, because only the application knows which
-/// messages are still valid.
+/// [`send`](Self::send) either writes a message or fails. It never repeats one, because only the application knows
+/// which messages are still valid.
 ///
 /// ```no_run
 /// use wingbeat_client::{Message, PersistentWebSocket, WebSocketEvent};
@@ -104,8 +104,8 @@ impl PersistentWebSocket {
         self
     }
 
-    /// Sets whether to log outages. Turn this off if you report each [`WebSocketEvent::Disconnected`] yourself. Default:
-    /// yes.
+    /// Sets whether to log outages. Turn this off if you report each [`WebSocketEvent::Disconnected`] yourself.
+    /// Default: yes.
     #[must_use]
     pub fn with_outage_log(mut self, outage_log: bool) -> Self {
         self.outages.log.is_enabled = outage_log;

@@ -1,5 +1,5 @@
-//! The background task of a client: it connects, runs each connection, and reconnects. However the client ends, it gives
-//! back what it has not sent, and all callers that wait for it get an answer.
+//! The background task of a client: it connects, runs each connection, and reconnects. However the client ends, it
+//! gives back what it has not sent, and all callers that wait for it get an answer.
 
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;

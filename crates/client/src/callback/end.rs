@@ -83,8 +83,8 @@ impl Disconnected {
     /// The recommended reaction: reconnect after [`delay`](Self::delay), unless the application has closed the
     /// connection. [`PersistentWebSocket`](crate::PersistentWebSocket) follows the same rule.
     ///
-    /// No close code, status or certificate stops the client. A server that is being deployed, or whose login service is
-    /// down, can cause any of them for a while.
+    /// No close code, status or certificate stops the client. A server that is being deployed, or whose login service
+    /// is down, can cause any of them for a while.
     #[must_use]
     pub const fn advice(&self) -> Next {
         if self.is_close_requested { Next::Stop } else { self.retry() }

@@ -97,8 +97,8 @@ impl<I> Handle<I> {
     }
 
     /// Passes `info` to the client's [`handle_info`](super::Client::handle_info), without waiting. Infos keep their
-    /// order. They wait until the client is connected and [logged in](super::ClientContext::begin_login). They also wait
-    /// while more than 64 KiB of output do, so a slow server fills their queue. Can be called from any thread.
+    /// order. They wait until the client is connected and [logged in](super::ClientContext::begin_login). They also
+    /// wait while more than 64 KiB of output do, so a slow server fills their queue. Can be called from any thread.
     ///
     /// After `Ok`, the client either writes the info's messages or
     /// [gives them or the info back](super::Client::handle_unsent).

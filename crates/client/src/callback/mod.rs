@@ -28,8 +28,8 @@
 //! # }
 //! ```
 //!
-//! The client logs a warning with the cause when an outage begins, and when it gives up. It logs the end of an outage at
-//! `info`, once a new connection has lasted 5 s.
+//! The client logs a warning with the cause when an outage begins, and when it gives up. It logs the end of an outage
+//! at `info`, once a new connection has lasted 5 s.
 //!
 //! # Coming from WebSockex
 //!
@@ -98,8 +98,8 @@ pub trait Client: Send + 'static {
         let _ = (payload, cx);
     }
 
-    /// Called for each [`Handle::info`]. Infos keep their order. They wait while there is no connection, during a login,
-    /// and while the server is behind in reading.
+    /// Called for each [`Handle::info`]. Infos keep their order. They wait while there is no connection, during a
+    /// login, and while the server is behind in reading.
     fn handle_info(&mut self, info: Self::Info, cx: &mut ClientContext<'_>) {
         let _ = (info, cx);
     }

@@ -55,8 +55,9 @@ pub struct Options {
     /// Whether [`start`](super::start) retries when the first attempt fails, as
     /// [`handle_disconnect`](super::Client::handle_disconnect) decides. Default: no, `start` returns the error.
     pub retries_first: bool,
-    /// The largest number of [infos](super::Handle::info) that may wait for the client, for example until it is connected and
-    /// logged in. Further calls fail with [`ClientSendError::Full`](crate::ClientSendError::Full). Default: 1,024.
+    /// The largest number of [infos](super::Handle::info) that may wait for the client, for example until it is
+    /// connected and logged in. Further calls fail with [`ClientSendError::Full`](crate::ClientSendError::Full).
+    /// Default: 1,024.
     pub max_waiting_infos: usize,
     /// Whether the client logs its outages, and that it has given up. Turn this off if your callbacks report both.
     /// Default: yes.

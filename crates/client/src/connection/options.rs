@@ -56,8 +56,8 @@ pub struct ConnectionOptions {
     /// The largest body that [`Exchange::response`](super::Exchange::response) and
     /// [`Connection::get`](super::Connection::get) accept, in bytes. A larger one is an error. Default: 16 MiB.
     pub max_body_bytes: usize,
-    /// Whether to log outages, and the end of the attempts to reconnect. With [`Retry::never`], the waiting requests get
-    /// the error instead. Default: yes.
+    /// Whether to log outages, and the end of the attempts to reconnect. With [`Retry::never`], the waiting requests
+    /// get the error instead. Default: yes.
     pub outage_log: bool,
     /// The cookie store. Default: none, cookies are ignored.
     pub cookies: Option<CookieKeeper>,
