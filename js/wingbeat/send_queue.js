@@ -168,7 +168,7 @@ export class SendQueue {
     else {
       // A push that timed out has waited already, and the next one waits in the channel's buffer until the join.
       const tries = current.push?.received?.status === "timeout" ? current.crashes + 1 : current.tries;
-      const delay = Math.max(reconnectDelay(tries), retryAfterMs || 0);
+      const delay = retryAfterMs ? retryAfterMs + reconnectDelay(1) : reconnectDelay(tries);
       this._deadline.start(delay, () => this._attempt(current, message), () => false);
     }
     this._change(this.unsent.map((unsent) => (unsent.message.id === message.id ? { message, status, error: value } : unsent)));
