@@ -7,6 +7,7 @@ use std::fmt::Write as _;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use wingbeat_websocket::handshake::{InvalidUri, WebSocketUri};
+use wingbeat_websocket::hooks::redact;
 
 use crate::error::InvalidSocket;
 
@@ -38,6 +39,11 @@ impl SocketUrl {
         let base = path.strip_suffix("/websocket").filter(|base| !base.ends_with(":/")).unwrap_or(path).to_owned();
         let query = if query.is_empty() { String::new() } else { format!("{query}&") };
         Ok(Self { base, query })
+    }
+
+    /// The URL for the log. It has no query, because that often holds a token.
+    pub(crate) fn public(&self) -> String {
+        redact::url(&self.base).to_string()
     }
 
     pub(crate) fn websocket(&self, params: &Value, vsn: &str) -> String {

@@ -130,8 +130,8 @@ impl Channel {
     /// ```
     ///
     /// # Errors
-    /// [`PushError::Refused`] and [`PushError::Timeout`] concern only this attempt. The channel tries again until you
-    /// leave it, and [`on_join`](Self::on_join) reports the result of each attempt.
+    /// [`PushError::Refused`], [`PushError::Timeout`] and [`PushError::NotSent`] concern only this attempt. The channel
+    /// tries again until you leave it, and [`on_join`](Self::on_join) reports the result of each attempt.
     pub fn join(&self) -> Push {
         self.join_with(None)
     }

@@ -10,16 +10,19 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use tokio::sync::oneshot;
-use wingbeat_phoenix::{ClientSerializer, Incoming, Payload, RawPayload, events};
+use wingbeat_phoenix::{ClientSerializer, Incoming, Payload, RawPayload, Topic, events};
 use wingbeat_websocket::Received;
 
+use crate::error::{ChannelError, PushError, SocketError};
 use crate::history::HistoryState;
 use crate::inbox::{Inbox, Responder};
-use crate::listeners::{ChannelListeners, SocketListeners};
+use crate::listeners::{ChannelListener, ChannelListeners, SocketListeners};
+use crate::outage::{ConnectionLoss, Outage};
 use crate::param_source::ParamSource;
 use crate::questions::{HandlerAnswer, RunningHandlers, ServerQuestion};
 use crate::queue::{EventStreamQueue, ReceivedEvent};
-use crate::session::{ChannelId, ProtocolSession, SessionAction};
+use crate::session::{ChannelId, ProtocolSession, SessionAction, is_refusal};
+use crate::state::{ConnectionEnd, SocketState};
 use crate::system::{Instant, now};
 
 /// After a large message, the reused buffers for encoding and decoding shrink to this capacity, in bytes.
@@ -33,6 +36,7 @@ pub(crate) struct Dispatcher {
     pub(crate) session: ProtocolSession<Responder>,
     pub(crate) channels: BTreeMap<ChannelId, ChannelEntry>,
     pub(crate) listeners: SocketListeners,
+    pub(crate) outage: Outage,
     /// Whether any channel has ever set a hook with `Channel::on_message`. From then on, no event is cached in
     /// `recent`.
     pub(crate) has_hooks: bool,
@@ -74,6 +78,9 @@ impl RecentEvent {
 /// The parts of a channel that belong to the application: its callbacks and its join payload. `ProtocolSession`
 /// has the channel's protocol state.
 pub(crate) struct ChannelEntry {
+    pub(crate) topic: Topic,
+    /// How many attempts to join have failed since the last success.
+    pub(crate) failed_joins: u32,
     pub(crate) listeners: ChannelListeners,
     pub(crate) payload: ParamSource<Payload>,
     /// Dropping this sender cancels the running call to the application's function that makes the join payload.
@@ -82,11 +89,47 @@ pub(crate) struct ChannelEntry {
     pub(crate) renewal_calls: Arc<()>,
 }
 
+impl ChannelEntry {
+    fn handle_joined(&mut self, answer: &Result<Payload, PushError>) {
+        self.failed_joins = if answer.is_ok() { 0 } else { self.failed_joins.saturating_add(1) };
+        // The caller of `join` gets the first failure, and the outage of a connection has its own warning.
+        if self.failed_joins == 2
+            && let Err(error) = answer
+            && !matches!(error, PushError::NotSent(_))
+            && !self.listeners.has(|listener| matches!(listener, ChannelListener::Join(..)))
+        {
+            self.warn(&error.to_string(), "cannot join the channel; retrying");
+        }
+        self.listeners.handle_joined(answer);
+    }
+
+    fn handle_error(&mut self, error: &ChannelError) {
+        if matches!(error, ChannelError::Server(_))
+            && !self.listeners.has(|listener| matches!(listener, ChannelListener::Error(..)))
+        {
+            self.warn(&error.to_string(), "the channel has failed; rejoining");
+        }
+        self.listeners.handle_error(error);
+    }
+
+    fn handle_dismissal(&self, payload: RawPayload<'_>) {
+        if !self.listeners.has(|listener| matches!(listener, ChannelListener::Close(..))) {
+            let payload = payload.to_payload().unwrap_or(Payload::empty());
+            self.warn(&format!("{payload:?}"), "the server has closed the channel, which won't rejoin");
+        }
+    }
+
+    fn warn(&self, cause: &str, message: &'static str) {
+        tracing::warn!(topic = self.topic.as_str(), cause, "{message}");
+    }
+}
+
 impl Dispatcher {
     pub(crate) fn new(
         serializer: Arc<dyn ClientSerializer>,
         session: ProtocolSession<Responder>,
         inbox: Arc<Inbox>,
+        outage: Outage,
     ) -> Self {
         Self {
             serializer,
@@ -94,6 +137,7 @@ impl Dispatcher {
             session,
             channels: BTreeMap::new(),
             listeners: SocketListeners::new(inbox),
+            outage,
             has_hooks: false,
             full_queues: Vec::new(),
             handlers: RunningHandlers::default(),
@@ -177,6 +221,11 @@ impl Dispatcher {
     /// Passes a decoded message to the protocol's state machine, and then to the application's callbacks and event
     /// queues. Returns the channel whose callbacks and queues got the message, if any.
     fn handle_message(&mut self, incoming: &Incoming<'_>, now: Instant) -> Option<ChannelId> {
+        if incoming.status.is_some() {
+            self.outage.handle_reply();
+        } else if let Some(channel) = self.session.channel_dismissed_by(incoming) {
+            self.with_entry(channel, |entry| entry.handle_dismissal(incoming.payload));
+        }
         let mut channel = self.session.handle_message(incoming, now);
         if let Some(id) = channel
             && incoming.event == events::ASK
@@ -230,18 +279,14 @@ impl Dispatcher {
     pub(crate) fn notify(&mut self, action: SessionAction<Responder>) {
         match action {
             SessionAction::Answer(to, answer) => to.respond(answer, now()),
-            SessionAction::Joined(channel, answer) => {
-                self.with_listeners(channel, |listeners| listeners.handle_joined(&answer));
-            }
-            SessionAction::Errored(channel, error) => {
-                self.with_listeners(channel, |listeners| listeners.handle_error(&error));
-            }
+            SessionAction::Joined(channel, answer) => self.with_entry(channel, |entry| entry.handle_joined(&answer)),
+            SessionAction::Errored(channel, error) => self.with_entry(channel, |entry| entry.handle_error(&error)),
             SessionAction::HistoryMoved { channel, at, state } => self.handle_moved(channel, &at, state),
             SessionAction::Closed(channel) => {
-                self.with_listeners(channel, ChannelListeners::handle_close);
+                self.with_entry(channel, |entry| entry.listeners.handle_close());
                 self.channels.remove(&channel);
             }
-            SessionAction::Report(error) => self.listeners.handle_error(&error),
+            SessionAction::Report(error) => self.report(&error),
             SessionAction::Connect { .. }
             | SessionAction::Close(..)
             | SessionAction::HangUp(..)
@@ -252,6 +297,35 @@ impl Dispatcher {
             | SessionAction::RequestRenewal(_)
             | SessionAction::RequestPayload { .. } => {}
         }
+    }
+
+    /// Passes an error of the socket to the application, or else to the log.
+    pub(crate) fn report(&mut self, error: &SocketError) {
+        if self.listeners.want_errors() {
+            return self.listeners.handle_error(error);
+        }
+        match error {
+            SocketError::Connect(_) | SocketError::Params(_) | SocketError::TokenRefused => {
+                let is_rejection =
+                    matches!(error, SocketError::TokenRefused) || matches!(error.status(), Some(401 | 403));
+                self.outage.handle_failure(error, is_rejection);
+            }
+            _ => tracing::warn!(cause = error.to_string().as_str(), "a renewal has failed"),
+        }
+    }
+
+    /// Call this after the session has handled the end of a connection that the application still wanted.
+    pub(crate) fn handle_loss(&mut self, end: ConnectionEnd) {
+        let is_rejection = is_refusal(end.code);
+        let loss = ConnectionLoss(end);
+        if !self.listeners.want_ends() {
+            if self.session.state() == SocketState::Disconnected {
+                self.outage.handle_end(&loss);
+            } else {
+                self.outage.handle_failure(&loss, is_rejection);
+            }
+        }
+        self.session.failure = Some(Arc::new(loss));
     }
 
     /// Reports a channel's new position, and logs a gap that the application does not learn of.
@@ -272,9 +346,9 @@ impl Dispatcher {
         }
     }
 
-    fn with_listeners(&mut self, channel: ChannelId, notify: impl FnOnce(&mut ChannelListeners)) {
+    fn with_entry(&mut self, channel: ChannelId, notify: impl FnOnce(&mut ChannelEntry)) {
         if let Some(entry) = self.channels.get_mut(&channel) {
-            notify(&mut entry.listeners);
+            notify(entry);
         }
     }
 }

@@ -29,12 +29,13 @@ use crate::error::{PushError, SocketError};
 use crate::inbox::{DriverCommand, Inbox, Responder};
 use crate::listeners::{ChannelListeners, SocketListener};
 use crate::options::{ClientSocketOptions, Transport};
+use crate::outage::Outage;
 use crate::param_source::ParamSource;
 use crate::questions::HandlerAnswer;
 use crate::retry_after;
 use crate::session::{
     ChannelId, ChannelRenewal, Fallback, Hint, OutgoingMessage, ProtocolSession, SessionAction, SessionPolicy,
-    TokenCall,
+    TokenCall, USER_CHANGED,
 };
 use crate::state::{ChannelState, ConnectionEnd, SocketState};
 use crate::system::{BoxFuture, Hints, Instant, Timer, now, random_seed, sleep};
@@ -150,7 +151,8 @@ impl SocketDriver {
         };
         let seed = options.seed.unwrap_or_else(random_seed);
         let session = ProtocolSession::new(policy, seed, by_long_poll, fallback);
-        let dispatcher = Dispatcher::new(options.serializer.clone(), session, inbox.clone());
+        let outage = Outage::new(address.public());
+        let dispatcher = Dispatcher::new(options.serializer.clone(), session, inbox.clone(), outage);
         let options = Arc::new(options);
         Self {
             address: Arc::new(address),
@@ -327,9 +329,10 @@ impl SocketDriver {
             ConnectionProgress::Opened(Err(error)) => {
                 self.connection = DriverConnection::Down;
                 tracing::debug!(%error, "no connection");
-                self.dispatcher.listeners.handle_error(&error);
+                self.dispatcher.report(&error);
                 self.dispatcher.session.note_retry_after(retry_after::of_error(&error));
                 self.dispatcher.session.login.status = error.status();
+                self.dispatcher.session.failure = Some(Arc::new(error));
                 self.handle_end(ConnectionEnd { code: CloseCode::ABNORMAL, reason: String::new() }, now);
             }
             ConnectionProgress::Ended => {
@@ -338,7 +341,12 @@ impl SocketDriver {
                     return;
                 };
                 self.dispatcher.session.note_retry_after(connection.retry_after());
-                self.handle_end(connection.outcome(), now);
+                let end = connection.outcome();
+                let was_wanted = self.dispatcher.session.state() != SocketState::Disconnected;
+                self.handle_end(end.clone(), now);
+                if was_wanted {
+                    self.dispatcher.handle_loss(end);
+                }
             }
         }
     }
@@ -470,9 +478,13 @@ impl SocketDriver {
                         connection.close(code, reason);
                     }
                     self.connection = DriverConnection::Down;
-                    self.dispatcher
-                        .listeners
-                        .handle_close(&ConnectionEnd { code: CloseCode::ABNORMAL, reason: reason.to_owned() });
+                    let end = ConnectionEnd { code: CloseCode::ABNORMAL, reason: reason.to_owned() };
+                    self.dispatcher.listeners.handle_close(&end);
+                    // The client gives no reason if it only drops an attempt or changes its transport.
+                    let is_failure = !reason.is_empty() && reason != USER_CHANGED;
+                    if is_failure && self.dispatcher.session.state() != SocketState::Disconnected {
+                        self.dispatcher.handle_loss(end);
+                    }
                 }
                 SessionAction::Release => {
                     if let DriverConnection::Open(connection) =
@@ -604,13 +616,15 @@ impl SocketDriver {
         let session = &mut self.dispatcher.session;
         match command {
             DriverCommand::Add { channel, topic, payload } => {
-                session.add(channel, topic);
+                session.add(channel, topic.clone());
                 if let Some(rights) = session.rights(channel) {
                     rights.has_function = payload.is_function();
                 }
                 self.dispatcher.channels.insert(
                     channel,
                     ChannelEntry {
+                        topic,
+                        failed_joins: 0,
                         listeners: ChannelListeners::new(channel, self.inbox.clone()),
                         payload,
                         payload_call: None,

@@ -28,6 +28,10 @@ pub enum PushError {
     /// No reply arrived within the timeout. A push that was still waiting to be sent is dropped.
     #[error("the server did not answer in time")]
     Timeout,
+    /// The timeout passed while the message waited for a connection or a join, and the last attempt at that failed with
+    /// this error. A push is dropped, so the server never gets it. A channel keeps trying to join.
+    #[error("timed out before the message could be sent: {0}")]
+    NotSent(#[source] Arc<dyn Error + Send + Sync>),
     /// The connection or the channel was lost before the reply. The server may or may not have received the message.
     #[error("the connection or the channel was lost before an answer came")]
     Lost,

@@ -12,11 +12,14 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures_util::Stream;
-use wingbeat_phoenix::{FromEvent, Name, RawEvent};
+use wingbeat_phoenix::{FromEvent, Name, RawEvent, events};
 
 use crate::channel::Channel;
 use crate::listeners::ChannelListener;
 use crate::queue::{EventError, EventStreamQueue, QueueWriter};
+
+/// The event with which a server reports the messages that it has dropped for a slow client.
+const DROPPED: &str = "wingbeat_dropped";
 
 /// A stream of a channel's events, parsed as `T`. See [`Channel::events`].
 ///
@@ -32,13 +35,14 @@ use crate::queue::{EventError, EventStreamQueue, QueueWriter};
 /// The stream keeps its channel joined.
 pub struct Events<T = RawEvent> {
     queue: Arc<EventStreamQueue>,
-    _channel: Channel,
+    channel: Channel,
     of: PhantomData<fn() -> T>,
 }
 
 impl Channel {
     /// Returns a stream of all events that arrive from now on. `T` is an enum that serde reads from
-    /// `{"event": .., "payload": ..}`, or [`RawEvent`].
+    /// `{"event": .., "payload": ..}`, or [`RawEvent`]. The stream skips the protocol's own events, such as
+    /// `presence_diff`, unless `T` can read them.
     ///
     /// ```
     /// # use wingbeat_channels_client::*;
@@ -64,7 +68,7 @@ impl Channel {
     pub fn events<T: FromEvent>(&self) -> Events<T> {
         let queue = Arc::new(EventStreamQueue::default());
         self.add_listener(ChannelListener::Queue(QueueWriter(queue.clone())));
-        Events { queue, _channel: self.clone(), of: PhantomData }
+        Events { queue, channel: self.clone(), of: PhantomData }
     }
 }
 
@@ -87,12 +91,20 @@ impl<T: FromEvent> Events<T> {
 
     /// The same as [`recv`](Self::recv), for code that polls.
     pub fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<T, EventError>>> {
-        let next = std::task::ready!(self.queue.poll_next(cx));
-        Poll::Ready(next.map(|next| {
-            let RawEvent { event, payload } = next?;
-            let read = T::from_event(&Name::from(&*event), payload.borrow());
-            read.map_err(|error| EventError::Payload { event, error })
-        }))
+        while let Some(RawEvent { event, payload }) = std::task::ready!(self.queue.poll_next(cx)?) {
+            match T::from_event(&Name::from(&*event), payload.borrow()) {
+                Ok(read) => return Poll::Ready(Some(Ok(read))),
+                Err(_) if event == DROPPED => {
+                    tracing::warn!(
+                        topic = self.channel.topic(),
+                        "the server dropped messages that the client read too slowly"
+                    );
+                }
+                Err(_) if events::is_reserved(&event) => {}
+                Err(error) => return Poll::Ready(Some(Err(EventError::Payload { event, error }))),
+            }
+        }
+        Poll::Ready(None)
     }
 }
 

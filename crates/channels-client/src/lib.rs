@@ -58,6 +58,7 @@ mod listeners;
 mod lock;
 mod long_poll;
 mod options;
+mod outage;
 mod param_source;
 mod presence;
 mod push;

@@ -117,6 +117,10 @@ impl ChannelListeners {
         self.listeners.iter().any(|listener| matches!(listener, ChannelListener::Event(_, name, _) if **name == *event))
     }
 
+    pub(crate) fn has(&self, is_wanted: fn(&ChannelListener) -> bool) -> bool {
+        self.listeners.iter().any(is_wanted)
+    }
+
     pub(crate) const fn has_hook(&self) -> bool {
         self.hook.is_some()
     }
@@ -263,6 +267,14 @@ impl SocketListeners {
                 call(|| callback(error));
             }
         }
+    }
+
+    pub(crate) fn want_errors(&self) -> bool {
+        self.listeners.iter().any(|listener| matches!(listener, SocketListener::Error(..)))
+    }
+
+    pub(crate) fn want_ends(&self) -> bool {
+        self.listeners.iter().any(|listener| matches!(listener, SocketListener::Close(..)))
     }
 
     /// Whether the application has set a callback with `Socket::on_message`, which must get every received message.

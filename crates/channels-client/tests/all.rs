@@ -7,6 +7,7 @@ mod demand;
 mod flapping;
 mod history;
 mod order;
+mod outages;
 mod overflow;
 mod patience;
 mod probes;

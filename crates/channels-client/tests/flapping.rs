@@ -155,7 +155,7 @@ async fn push_at_random(room: Channel, topic: &'static str, number: u64, records
                         "full"
                     }
                     Err(PushError::Lost) => "lost",
-                    Err(PushError::Timeout) => {
+                    Err(PushError::Timeout | PushError::NotSent(_)) => {
                         let served = records.served.get(topic).into_iter().flatten();
                         let mut while_waiting = served.filter(|(from, to)| *from < since + TIMEOUT && *to > since);
                         assert_eq!(while_waiting.next(), None, "{n} of {since:?} could have been answered");

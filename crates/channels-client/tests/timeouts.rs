@@ -89,7 +89,8 @@ async fn each_join_and_push_ends_at_its_own_timeout() {
                 (late.await, begin.elapsed()),
             ];
             for (half_seconds, (result, elapsed)) in [2, 4, 6, 7].into_iter().zip(results) {
-                let is_right = matches!(result, Err(PushError::Timeout)) && elapsed.as_millis() / 500 == half_seconds;
+                let is_right = matches!(result, Err(PushError::Timeout | PushError::NotSent(_)))
+                    && elapsed.as_millis() / 500 == half_seconds;
                 assert!(is_right, "{state:?}: {result:?} after {elapsed:?}, not {half_seconds} half seconds");
             }
         })
@@ -167,7 +168,7 @@ async fn a_channel_still_joins_after_its_caller_has_timed_out() {
     let (mut server, options) = Server::start();
     let room = connect(options).channel("room:1", json!({}));
     let refuse = async { respond(&mut server.next_stream().await, "503 No\r\nRetry-After: 60", "").await };
-    assert!(matches!(tokio::join!(room.join(), refuse).0, Err(PushError::Timeout)));
+    assert!(matches!(tokio::join!(room.join(), refuse).0, Err(PushError::NotSent(_))));
     let mut client = server.accept().await;
     assert!(tokio::join!(room.join(), client.accept_join()).0.is_ok());
 }

@@ -122,6 +122,7 @@ impl<A> ProtocolSession<A> {
             return;
         }
         self.connection = ConnectionState::Open;
+        self.failure = None;
         self.reconnect.succeeded_at = Some(now);
         self.has_heartbeats = needs_heartbeat;
         self.unconfirmed = UnconfirmedOutput::default();

@@ -30,6 +30,7 @@ impl<A> ProtocolSession<A> {
             join_ref: None,
             replaced_ref: None,
             response: None,
+            join_failure: None,
             joiners: Vec::new(),
             leavers: Vec::new(),
             overdue: None,
@@ -135,6 +136,7 @@ impl<A> ProtocolSession<A> {
         }
         self.timers.cancel(&mut record.overdue);
         let joiners = std::mem::take(&mut record.joiners);
+        record.join_failure = answer.as_ref().err().cloned();
         match &answer {
             Ok(response) => {
                 record.rejoin.succeeded_at = Some(now);
@@ -169,7 +171,7 @@ impl<A> ProtocolSession<A> {
             }
             self.probe_after_timeout(Hint::Doubt, now);
         }
-        self.handle_join_answer(channel, Err(PushError::Timeout), now);
+        self.handle_join_answer(channel, Err(self.timeout_error(None)), now);
     }
 
     /// Fails one call of `join` whose own timeout has passed. The channel keeps trying to join.
@@ -177,7 +179,7 @@ impl<A> ProtocolSession<A> {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         if let Some(index) = record.joiners.iter().position(|(_, timeout)| self.timers.has_fired(*timeout)) {
             let (joiner, _) = record.joiners.remove(index);
-            self.actions.push_back(SessionAction::Answer(joiner, Err(PushError::Timeout)));
+            self.actions.push_back(SessionAction::Answer(joiner, Err(self.timeout_error(None))));
         }
     }
 

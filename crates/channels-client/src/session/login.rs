@@ -39,6 +39,6 @@ impl Login {
 }
 
 /// Whether the server has accepted the connection only to say that it refuses the token.
-pub(super) fn is_refusal(code: CloseCode) -> bool {
+pub(crate) fn is_refusal(code: CloseCode) -> bool {
     matches!(code.value(), REQUESTED_REFUSAL | 4401 | 4403)
 }

@@ -33,6 +33,8 @@ mod token;
 mod unconfirmed;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::error::Error;
+use std::sync::Arc;
 use std::time::Duration;
 
 use wingbeat_base::SeededRandom;
@@ -58,6 +60,8 @@ use crate::error::{ChannelError, PushError, SocketError};
 use crate::history::HistoryState;
 use crate::state::{ChannelState, SocketState};
 use crate::system::Instant;
+pub(crate) use login::is_refusal;
+pub(crate) use renewal::USER_CHANGED;
 
 /// Identifies a channel of the application. Ids are never reused.
 pub(crate) type ChannelId = u64;
@@ -157,6 +161,8 @@ pub(crate) struct ProtocolSession<A> {
     /// The delay that the server has asked for before the next attempt to connect. It is set just before
     /// `handle_closed`, which uses it.
     retry_after: Option<Duration>,
+    /// Why the last connection or attempt has failed. `None` while a connection is open.
+    pub(crate) failure: Option<Arc<dyn Error + Send + Sync>>,
     pub(crate) login: Login,
     token: TokenState,
     renewal: Option<Renewal<A>>,
@@ -244,6 +250,8 @@ struct ChannelRecord<A> {
     replaced_ref: Option<u64>,
     /// The response to the current join.
     response: Option<Payload>,
+    /// Why the last attempt to join has failed. `None` after a successful one.
+    join_failure: Option<PushError>,
     /// The callers that wait for the next reply to a join. Each has its own timeout, because a lost connection cancels
     /// the join's timer `overdue`, and the callers must still time out.
     joiners: Vec<(A, Option<DeadlineKey>)>,
@@ -321,6 +329,7 @@ impl<A> ProtocolSession<A> {
             pending_close: None,
             reconnect: RetryCounter::default(),
             retry_after: None,
+            failure: None,
             login: Login::default(),
             token: TokenState::default(),
             renewal: None,
@@ -443,6 +452,15 @@ impl<A> ProtocolSession<A> {
         let (channel, _) =
             channels.find(|(_, record)| record.join_ref == Some(join_ref) && *record.topic == *incoming.topic)?;
         Some(*channel)
+    }
+
+    /// Returns the channel that this message closes, unless the application is leaving it.
+    pub(crate) fn channel_dismissed_by(&self, incoming: &Incoming<'_>) -> Option<ChannelId> {
+        if incoming.event != events::CLOSE {
+            return None;
+        }
+        let channel = self.channel_ended_by(incoming)?;
+        (self.channels.get(&channel)?.state != ChannelState::Leaving).then_some(channel)
     }
 
     /// Returns the ref of the channel's current join.

@@ -2,6 +2,8 @@
 //! heartbeats and joins included: with the reply, after the timeout, or when the connection or channel is lost. A push
 //! that was sent is never sent again, because the server may have handled it.
 
+use std::sync::Arc;
+
 use wingbeat_phoenix::{Incoming, Payload, events};
 
 use super::{
@@ -126,11 +128,27 @@ impl<A> ProtocolSession<A> {
     /// Fails a message whose timeout has passed. If it was sent, the connection may be dead, so this may also test the
     /// connection; see `probe.rs`.
     pub(super) fn handle_overdue(&mut self, message_ref: u64, now: Instant) {
-        if let Some(pending) = self.messages.get(&message_ref).filter(|pending| pending.unsent.is_none()) {
+        let Some(pending) = self.messages.get(&message_ref) else { return };
+        let error = if pending.unsent.is_some() {
+            self.timeout_error(pending.channel)
+        } else {
             let hint = if matches!(pending.purpose, Purpose::Push(_)) { Hint::NoReply } else { Hint::Doubt };
             self.probe_after_timeout(hint, now);
+            PushError::Timeout
+        };
+        self.settle(message_ref, Err(error), now);
+    }
+
+    /// The error for a message that has timed out, with the last failure of the connection or of the join that it has
+    /// waited for.
+    pub(super) fn timeout_error(&self, awaited_join: Option<ChannelId>) -> PushError {
+        if let Some(failure) = &self.failure {
+            return PushError::NotSent(failure.clone());
         }
-        self.settle(message_ref, Err(PushError::Timeout), now);
+        match awaited_join.and_then(|channel| self.channels.get(&channel)?.join_failure.clone()) {
+            None | Some(PushError::Timeout | PushError::NotSent(_)) => PushError::Timeout,
+            Some(failure) => PushError::NotSent(Arc::new(failure)),
+        }
     }
 
     pub(super) fn handle_reply(&mut self, incoming: &Incoming<'_>, now: Instant) {

@@ -26,6 +26,9 @@ use super::{Deadline, ProtocolSession, Purpose, SessionAction};
 use crate::error::{PushError, SocketError};
 use crate::system::Instant;
 
+/// The close reason with which the client drops the connection of a former user.
+pub(crate) const USER_CHANGED: &str = "user changed";
+
 /// If a token expires within this time, the application must skip its cache. The cache might otherwise return the same
 /// token until it has expired.
 const URGENT_MILLIS: u64 = 20_000;
@@ -157,7 +160,7 @@ impl<A> ProtocolSession<A> {
     fn change_user(&mut self, now: Instant) {
         self.answer_callers(&Err(PushError::UserChanged));
         self.expire_tokens();
-        self.hang_up(CloseCode::NORMAL, "user changed", now);
+        self.hang_up(CloseCode::NORMAL, USER_CHANGED, now);
         self.fail_buffered(&PushError::UserChanged, now);
     }
 
