@@ -59,6 +59,8 @@ mod pages {
     struct RoomReference;
     #[doc = include_str!("../../guide/rooms.md")]
     struct Rooms;
+    #[doc = include_str!("../../guide/send-queue.md")]
+    struct SendQueue;
     #[doc = include_str!("../../guide/sending.md")]
     struct Sending;
     #[doc = include_str!("../../guide/sse.md")]
