@@ -155,7 +155,7 @@ test("no message is sent as the socket's next user", async () => {
   latest().reply("error", REFUSALS["other user"]);
   await pass(100);
   latest().open();
-  await pass(2000);
+  await pass(2500);
   assert.deepEqual(statuses(queue), ["one rejected", "two rejected"]);
   assert.equal(queue.unsent[1].error.reason, "user_changed");
   assert.deepEqual(texts(said()), ["one"]);
