@@ -32,19 +32,27 @@ impl Outage {
         self.has_logged_rejection |= is_rejection;
         if is_news {
             let cause = cause.to_string();
-            tracing::warn!(url = self.url.as_str(), cause = cause.as_str(), "the socket has no connection; retrying");
+            tracing::warn!(
+                url = self.url.as_str(),
+                cause = cause.as_str(),
+                "a channel client has no connection; it keeps trying"
+            );
         }
     }
 
     /// Call this if the socket won't reconnect, although the application has not disconnected it.
     pub(crate) fn handle_end(&self, cause: &dyn fmt::Display) {
         let cause = cause.to_string();
-        tracing::warn!(url = self.url.as_str(), cause = cause.as_str(), "the socket has stopped and won't reconnect");
+        tracing::warn!(
+            url = self.url.as_str(),
+            cause = cause.as_str(),
+            "a channel client has given up and will not reconnect"
+        );
     }
 
     pub(crate) fn handle_reply(&mut self) {
         if self.failures > 0 {
-            tracing::info!(url = self.url.as_str(), failures = self.failures, "the socket is connected again");
+            tracing::info!(url = self.url.as_str(), failures = self.failures, "a channel client has reconnected");
         }
         self.failures = 0;
         self.has_logged_rejection = false;

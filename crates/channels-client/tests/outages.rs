@@ -64,7 +64,7 @@ async fn errors_and_the_log_name_the_cause_of_an_outage() {
             let warnings = warnings(&log);
             assert!(warnings.len() <= 2, "{trouble:?}: {warnings:?}");
             assert!(warnings.iter().all(|line| line.contains(expected)), "{trouble:?}: {warnings:?}");
-            assert!(!log.text().contains("connected again"));
+            assert!(!log.text().contains("has reconnected"));
             server.abort();
         }
     }
@@ -83,7 +83,7 @@ async fn each_outage_is_logged_with_its_end_and_a_disconnect_is_none() {
         client.accept_join().await;
         sleep(SECOND).await;
         assert_eq!(warnings(&log).len(), outages);
-        assert_eq!(log.text().matches("connected again").count(), outages);
+        assert_eq!(log.text().matches("has reconnected").count(), outages);
     }
     assert!(matches!(room.push("unanswered", json!({})).await, Err(PushError::Timeout)));
     tokio::join!(socket.disconnect(), async move { while matches!(client.0.recv().await, Some(Received::Text(_))) {} });
@@ -100,7 +100,7 @@ async fn a_socket_that_stops_after_a_normal_close_says_so() {
     sleep(60 * SECOND).await;
     assert_eq!(socket.state(), SocketState::Disconnected);
     assert_eq!(warnings(&log).len(), 1);
-    assert!(log.text().contains("won't reconnect"), "{}", log.text());
+    assert!(log.text().contains("will not reconnect"), "{}", log.text());
 }
 
 #[tokio::test(start_paused = true)]
