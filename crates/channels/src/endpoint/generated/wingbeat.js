@@ -3906,7 +3906,7 @@ var SendQueue = class {
 		if (status === "rejected") this._current = void 0;
 		else {
 			const tries = current.push?.received?.status === "timeout" ? current.crashes + 1 : current.tries;
-			const delay = Math.max(reconnectDelay(tries), retryAfterMs || 0);
+			const delay = retryAfterMs ? retryAfterMs + reconnectDelay(1) : reconnectDelay(tries);
 			this._deadline.start(delay, () => this._attempt(current, message), () => false);
 		}
 		this._change(this.unsent.map((unsent) => unsent.message.id === message.id ? {
