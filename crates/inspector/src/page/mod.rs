@@ -27,8 +27,8 @@ use crate::{Recorder, RecorderOptions, Tap};
 
 /// The path of the page. Its other files are below this path.
 const PATH: &str = "/inspector";
-/// The largest file that can be opened in the page, in bytes.
-const MAX_IMPORT_BYTES: usize = 64 << 20;
+/// The largest request of the page, in bytes.
+const MAX_REQUEST_BYTES: usize = 64 << 20;
 
 /// The inspector's web page, to mount in an [`Endpoint`].
 ///
@@ -135,8 +135,8 @@ impl Inspector {
         let context = Arc::new(PageContext { recorder, access, title, source, tap: tap.clone() });
         let mut options = MountOptions::new()
             .with_value(context.clone())
-            .with_max_frame_size(MAX_IMPORT_BYTES)
-            .with_max_mailbox_bytes(MAX_IMPORT_BYTES);
+            .with_max_frame_size(MAX_REQUEST_BYTES)
+            .with_max_mailbox_bytes(MAX_REQUEST_BYTES);
         options.log = None;
         let mut endpoint = endpoint.socket_with::<InspectorSocket<A>>(&format!("{PATH}/socket"), options);
         if let Some(tap) = tap {

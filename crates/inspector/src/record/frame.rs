@@ -83,7 +83,7 @@ pub struct Frame {
     /// The masking key, if the payload was masked.
     pub mask: Option<[u8; 4]>,
     /// The size of the header including the masking key, in bytes. It reveals a length that is not encoded in its
-    /// shortest form.
+    /// shortest form. 0 if the header [was not recorded](Self::has_header).
     pub header_bytes: u8,
     /// The size of the payload in bytes, as the header announces it.
     pub payload_bytes: u64,
@@ -131,6 +131,13 @@ impl Frame {
         self.opcode & 8 != 0
     }
 
+    /// Whether the header was recorded. Browsers and most other programs store only messages. Then only the opcode and
+    /// the payload are known, and [`wire_bytes`](Self::wire_bytes) is the size of the payload.
+    #[must_use]
+    pub const fn has_header(&self) -> bool {
+        self.header_bytes != 0
+    }
+
     /// The size of the frame including its header, in bytes.
     #[must_use]
     pub const fn wire_bytes(&self) -> u64 {
@@ -143,10 +150,13 @@ impl Frame {
         self.message.as_ref().map(|message| &message.payload).or(self.payload.as_ref())
     }
 
-    /// The frame as a `RawFrame`, which can be encoded to bytes again. `None` if the payload is incomplete, or is
-    /// hidden because it may contain a secret.
+    /// The frame as a `RawFrame`, which can be encoded to bytes again. `None` if the header was not recorded, or if
+    /// the payload is incomplete or has a secret.
     #[must_use]
     pub fn as_raw(&self) -> Option<RawFrame<'_>> {
+        if !self.has_header() {
+            return None;
+        }
         let payload = self.payload.as_ref().filter(|payload| payload.len() as u64 == self.payload_bytes)?;
         Some(RawFrame { payload, ..self.header() })
     }

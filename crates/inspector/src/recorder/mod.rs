@@ -60,6 +60,7 @@ struct RecorderInner {
     /// The number of calls of `open` so far. The option `sample` uses it to select which connections are recorded.
     offered: AtomicU64,
     unrecorded: AtomicU64,
+    has_http_clients: AtomicBool,
     /// The same moment on the monotonic clock and on the system clock.
     began: (Instant, Timestamp),
 }
@@ -101,6 +102,7 @@ impl Recorder {
             last_id: AtomicU64::new(0),
             offered: AtomicU64::new(0),
             unrecorded: AtomicU64::new(0),
+            has_http_clients: AtomicBool::new(false),
             began: (Instant::now(), Timestamp::now()),
         }))
     }
@@ -164,6 +166,16 @@ impl Recorder {
     #[must_use]
     pub fn unrecorded(&self) -> u64 {
         self.0.unrecorded.load(Ordering::Relaxed)
+    }
+
+    /// Whether a client has used long polling or server-sent events. The recorder does not get such traffic.
+    #[must_use]
+    pub fn has_http_clients(&self) -> bool {
+        self.0.has_http_clients.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn note_http_client(&self) {
+        self.0.has_http_clients.store(true, Ordering::Relaxed);
     }
 
     /// The memory of all stored frames, in bytes.
@@ -275,6 +287,7 @@ impl Recorder {
 
     /// Removes all frames, and all connections that are closed or were [loaded](Self::load).
     pub fn clear(&self) {
+        self.0.has_http_clients.store(false, Ordering::Relaxed);
         for tape in self.tapes() {
             let mut content = tape.0.content.lock();
             while content.ring.forget_first() {}
