@@ -36,6 +36,7 @@ fn frame(from: Side, micros: u64, opcode: u8, payload: &[u8]) -> Frame {
         payload_bytes,
         payload: Some(payload),
         message: (opcode < 8).then_some(message),
+        masked: Vec::new(),
         violation: None,
         origin: Origin::Wire,
     }

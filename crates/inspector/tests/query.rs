@@ -65,6 +65,7 @@ fn frame(number: u64, from: Side, opcode: u8, payload: &[u8]) -> Frame {
         payload_bytes: payload.len() as u64,
         payload: Some(payload),
         message,
+        masked: Vec::new(),
         violation: None,
         origin: Origin::Wire,
     }

@@ -40,6 +40,7 @@ pub(crate) fn frame(number: u64, from: Side, opcode: u8, payload: &'static [u8])
             message_bytes: payload_bytes,
             payload,
         }),
+        masked: Vec::new(),
         violation: None,
         origin: Origin::Wire,
     }
@@ -180,6 +181,7 @@ fn any_frame() -> impl Strategy<Value = Frame> {
                     payload_bytes,
                     payload,
                     message,
+                    masked: Vec::new(),
                     violation,
                     origin,
                 }

@@ -96,6 +96,9 @@ struct OutputArgs {
     /// Show frames in a terminal UI with scrolling and filters; press ? for key bindings
     #[arg(long, conflicts_with_all = ["json", "text"])]
     tui: bool,
+    /// Show and export tokens, passwords, and other secrets instead of masking them
+    #[arg(long)]
+    show_secrets: bool,
 }
 
 /// Options for faults that are injected into the messages.
@@ -179,7 +182,7 @@ impl Inspect {
         if printer.is_some() && !self.show.wants_page() {
             return Ok(ExitCode::SUCCESS);
         }
-        let recorder = Recorder::new(unlimited());
+        let recorder = Recorder::new(unlimited(self.show.recorder_options()));
         recorder.load(entries);
         let inspector = || Inspector::of_recording(recorder.clone()).with_title(&self.what);
         let _page = if self.show.wants_page() { Some(page::serve(inspector, self.show.page)?) } else { None };
@@ -203,15 +206,20 @@ impl OutputArgs {
         }
     }
 
+    fn recorder_options(&self) -> RecorderOptions {
+        let options = RecorderOptions::default();
+        if self.show_secrets { options.with_redaction(None) } else { options }
+    }
+
     const fn wants_page(&self) -> bool {
         self.page.is_some() || !(self.json || self.text || self.tui)
     }
 }
 
-/// Options for a recorder without limits. A recording must be shown completely, and the size of its file is already
+/// Removes the limits of a recorder. A recording must be shown completely, and the size of its file is already
 /// limited.
-fn unlimited() -> RecorderOptions {
-    RecorderOptions::default()
+fn unlimited(options: RecorderOptions) -> RecorderOptions {
+    options
         .with_max_bytes(usize::MAX)
         .with_max_connection_bytes(usize::MAX)
         .with_max_connection_frames(usize::MAX)

@@ -1,6 +1,8 @@
 //! A recorded frame, and the message that ends with it. Many arrays have an item for each [`Side`] and use it as the
 //! index, so the client must stay first.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use wingbeat_websocket::{MessageKind, Opcode, RawFrame};
 
@@ -94,6 +96,8 @@ pub struct Frame {
     pub payload: Option<Bytes>,
     /// The message that ends with this frame, if it is a data frame.
     pub message: Option<Message>,
+    /// The parts of the [content](Self::content) that hide secrets, in order. Their bytes are not those that were sent.
+    pub masked: Vec<Range<usize>>,
     /// How the frame violates the protocol, with the section of the RFC.
     pub violation: Option<String>,
     /// Whether the inspector or a rule was involved.
@@ -154,7 +158,7 @@ impl Frame {
     /// the payload is incomplete or has a secret.
     #[must_use]
     pub fn as_raw(&self) -> Option<RawFrame<'_>> {
-        if !self.has_header() {
+        if !self.has_header() || !self.masked.is_empty() {
             return None;
         }
         let payload = self.payload.as_ref().filter(|payload| payload.len() as u64 == self.payload_bytes)?;

@@ -213,6 +213,7 @@ fn copied(connection: u64, number: u64, frame: &StoredFrame, payload: &[u8]) -> 
         payload_bytes: frame.payload_bytes,
         payload: None,
         message: extra.and_then(|extra| extra.message.clone()),
+        masked: Vec::new(),
         violation: extra.and_then(|extra| extra.violation.clone()),
         origin: frame.origin,
     };
