@@ -2,7 +2,7 @@
 
 use wingbeat::inspector::faults::Faults;
 use wingbeat::inspector::proxy::{InvalidTarget, Proxy, ProxyOptions, Target};
-use wingbeat::inspector::{Follower, Inspector, Recorder, RecorderOptions};
+use wingbeat::inspector::{Follower, Inspector, Recorder};
 
 use super::lines::Printer;
 use super::refused::RefusalRemarks;
@@ -34,7 +34,7 @@ impl Inspect {
                 }
             });
         }
-        let recorder = Recorder::new(RecorderOptions::default());
+        let recorder = Recorder::new(self.show.recorder_options());
         let mut follower = recorder.follow();
         let proxy = Proxy::bind(self.listen, target.clone(), recorder.clone(), options).await;
         let proxy = proxy.map_err(|error| Failure::input(format!("cannot listen at {}: {error}", self.listen)))?;

@@ -18,6 +18,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use wingbeat_websocket::MessageKind;
 
+use super::masked::{self, MaskedRanges};
 use super::unless;
 use crate::record::{Frame, Message, Origin, Side, Timestamp};
 
@@ -94,6 +95,9 @@ pub(super) struct FrameJsonDetails<'f> {
     /// `true` if the payload is withheld, because it may contain a secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     withheld: Option<bool>,
+    /// The start and the end of each part of the content that hides a secret, in bytes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    masked_ranges: Option<MaskedRanges>,
     /// The kind of the message that ends with this frame, if a reader cannot tell it from the opcode: `text` or
     /// `binary` for the last of several frames. `none` if opcode and FIN suggest a message, but the recording has none.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -140,6 +144,7 @@ impl<'f> FrameJsonDetails<'f> {
             base64: None,
             payload: own_payload.map(|payload| STANDARD.encode(payload)),
             withheld: payload.is_none().then_some(true),
+            masked_ranges: masked::write(frame),
             message: unexpected_kind.map(|kind| kind.map_or("none", kind_name).into()),
             first: message.and_then(|message| unless(message.first, frame.number)),
             fragments: message.and_then(|message| unless(message.fragments, 1)),
@@ -153,10 +158,13 @@ impl<'f> FrameJsonDetails<'f> {
     /// Creates the frame with this number. Fails if its data is inconsistent.
     pub(super) fn frame(self, number: u64, outline: FrameOutline) -> Result<Frame, String> {
         let FrameOutline { connection, at, from, opcode, message, content } = outline;
-        let content = match &self.base64 {
+        let mut content = match &self.base64 {
             Some(base64) => decoded(base64)?,
             None => content,
         };
+        // Only Wingbeat numbers its frames, and other programs mask nothing.
+        let is_ours = self.number.is_some();
+        let masked = if is_ours { masked::read(&mut content, self.masked_ranges.as_ref())? } else { Vec::new() };
         let payload = match (self.withheld, &self.payload) {
             (Some(true), _) => None,
             (_, Some(payload)) => Some(decoded(payload)?),
@@ -178,6 +186,7 @@ impl<'f> FrameJsonDetails<'f> {
             payload_bytes,
             payload,
             message: None,
+            masked,
             violation: self.violation.map(Cow::into_owned),
             origin: self.origin.as_deref().map_or(Ok(Origin::Wire), parse_origin)?,
         };

@@ -19,6 +19,7 @@ mod date;
 pub mod devtools;
 mod frame;
 pub mod har;
+mod masked;
 pub mod ndjson;
 mod objects;
 pub mod text;

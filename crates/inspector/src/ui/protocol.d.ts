@@ -135,6 +135,7 @@ export interface Decoded {
 export interface Reading {
   name: string;
   text?: string | null;
+  /** A value, or its JSON as text. */
   tree?: unknown;
 }
 
@@ -153,6 +154,10 @@ export interface Opened {
   decoded: Decoded;
   views: Reading[];
   withheld: boolean;
+  /** The start and the end of each part of the content that hides a secret, in bytes. */
+  masked?: [number, number][];
+  /** The size of the stored content, in bytes. */
+  keptBytes?: number;
   answers?: Counterpart | null;
   answeredBy?: Counterpart | null;
   diff?: [string, string][] | null;

@@ -207,6 +207,7 @@ mod tests {
             payload_bytes,
             payload: None,
             message: None,
+            masked: Vec::new(),
             violation: None,
             origin: Origin::Wire,
         }
