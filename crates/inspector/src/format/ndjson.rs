@@ -16,6 +16,8 @@
 //!   payload. For a Close it is the reason, and `code` has the code. Content that is not text is in `base64`.
 //! - `number` counts the frames of a connection, `from` is `client` or `server`, and `mask` is the masking key, if
 //!   there was one.
+//! - `header` is `false` if the frame's header was not recorded, as in a browser's HAR. The `open` line then has
+//!   `lacks_headers`.
 //! - `rsv`, `fin`, `payload` (the data as it was sent, in base64), `first` and `fragments` describe compressed and
 //!   fragmented messages. `message` is `text` or `binary` at the end of such a message.
 //! - `header_bytes`, `payload_bytes`, `message_bytes` and `wire_bytes` are sizes that do not follow from other values.

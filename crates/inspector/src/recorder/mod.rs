@@ -22,7 +22,7 @@ use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use wingbeat_transport::Redaction;
 use wingbeat_websocket::Opcode;
 use wingbeat_websocket::deflate::DeflatePool;
@@ -60,7 +60,7 @@ struct RecorderInner {
     /// The number of calls of `open` so far. The option `sample` uses it to select which connections are recorded.
     offered: AtomicU64,
     unrecorded: AtomicU64,
-    has_http_clients: AtomicBool,
+    has_http_clients: watch::Sender<bool>,
     /// The same moment on the monotonic clock and on the system clock.
     began: (Instant, Timestamp),
 }
@@ -102,7 +102,7 @@ impl Recorder {
             last_id: AtomicU64::new(0),
             offered: AtomicU64::new(0),
             unrecorded: AtomicU64::new(0),
-            has_http_clients: AtomicBool::new(false),
+            has_http_clients: watch::Sender::new(false),
             began: (Instant::now(), Timestamp::now()),
         }))
     }
@@ -171,11 +171,17 @@ impl Recorder {
     /// Whether a client has used long polling or server-sent events. The recorder does not get such traffic.
     #[must_use]
     pub fn has_http_clients(&self) -> bool {
-        self.0.has_http_clients.load(Ordering::Relaxed)
+        *self.0.has_http_clients.borrow()
+    }
+
+    /// Waits until [`has_http_clients`](Self::has_http_clients) is `true`. Cancel-safe.
+    pub async fn wait_for_http_client(&self) {
+        // This cannot fail, because `self` keeps the sender alive.
+        let _ = self.0.has_http_clients.subscribe().wait_for(|has_any| *has_any).await;
     }
 
     pub(crate) fn note_http_client(&self) {
-        self.0.has_http_clients.store(true, Ordering::Relaxed);
+        self.0.has_http_clients.send_replace(true);
     }
 
     /// The memory of all stored frames, in bytes.
@@ -287,7 +293,7 @@ impl Recorder {
 
     /// Removes all frames, and all connections that are closed or were [loaded](Self::load).
     pub fn clear(&self) {
-        self.0.has_http_clients.store(false, Ordering::Relaxed);
+        self.0.has_http_clients.send_replace(false);
         for tape in self.tapes() {
             let mut content = tape.0.content.lock();
             while content.ring.forget_first() {}
