@@ -9,8 +9,8 @@ use clap::Parser;
 use serde::Deserialize;
 use serde_json::json;
 use wingbeat_channels::{
-    Channel, Config, ConnectInfo, Context, Endpoint, Joined, Outcome, Params, Payload, Refusal, Routes, Socket, Topic,
-    not_found,
+    Channel, Config, ConnectInfo, Context, Endpoint, Joined, LongPollOptions, MountOptions, Outcome, Params, Payload,
+    Refusal, Routes, Socket, Topic, not_found,
 };
 use wingbeat_inspector::faults::Faults;
 use wingbeat_inspector::proxy::{Proxy, ProxyOptions};
@@ -90,7 +90,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let Arguments { token } = Arguments::parse();
     let access = token.map_or(Access::Loopback, Access::Token);
     let config = || Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_secret_key_base(SECRET_KEY_BASE);
-    let endpoint = Endpoint::new(config()).socket::<NamedUser>("/socket");
+    let mount = MountOptions::new().with_longpoll(LongPollOptions::new());
+    let endpoint = Endpoint::new(config()).socket_with::<NamedUser>("/socket", mount);
     let inspector = Inspector::of_server(RecorderOptions::default()).with_access(access.clone());
     let mut app = inspector.mount(endpoint).start(not_found())?;
 

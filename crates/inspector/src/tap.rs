@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use foldhash::fast::RandomState;
 use parking_lot::Mutex;
-use wingbeat_channels::{EndpointHandle, ObservedJoin, ObservedTerminate, Verdict};
+use wingbeat_channels::{EndpointHandle, ObservedConnect, ObservedJoin, ObservedTerminate, Transport, Verdict};
 use wingbeat_transport::{
     Cause, Closed, ConnectionHandle, ConnectionId, Direction, EncodedMessage, Exchange, Frame, MessageKind, Workers,
 };
@@ -141,6 +141,12 @@ impl wingbeat_transport::Observer for Tap {
 }
 
 impl wingbeat_channels::Observer for Tap {
+    fn handle_connect(&self, connect: &ObservedConnect<'_>) {
+        if connect.transport != Transport::WebSocket.name() {
+            self.0.recorder.note_http_client();
+        }
+    }
+
     fn handle_join(&self, join: &ObservedJoin<'_>) {
         if let Some(tape) = self.tape(join.connection)
             && matches!(join.result, Verdict::Ok)

@@ -3,9 +3,11 @@
 
 use std::borrow::Cow;
 use std::ops::Range;
+use std::sync::LazyLock;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use regex::Regex;
 use serde_json::Value;
 
 use super::Encoding;
@@ -61,6 +63,26 @@ impl<'a> View<'a> {
         Encoding::guess(self.0)
     }
 
+    /// Whether a [`Value`] cannot hold the JSON in the payload exactly: it would round a number, or drop a repeated
+    /// key.
+    #[must_use]
+    pub fn is_lossy_json(self) -> bool {
+        // Protocols such as Socket.IO put a prefix before their JSON.
+        let Some(start) = self.0.iter().position(|byte| matches!(byte, b'{' | b'[')) else { return false };
+        let mut values = serde_json::Deserializer::from_slice(&self.0[start..]).into_iter::<Value>();
+        let Some(Ok(value)) = values.next() else { return false };
+        let json = String::from_utf8_lossy(&self.0[start..start + values.byte_offset()]);
+        let mut keys = 0;
+        for token in JSON_TOKEN.find_iter(&json).map(|token| token.as_str()) {
+            if token == ":" {
+                keys += 1;
+            } else if !token.starts_with('"') && is_rounded(token) {
+                return true;
+            }
+        }
+        keys != count_keys(&value)
+    }
+
     /// The number of lines of the dump.
     #[must_use]
     pub const fn hex_lines(self) -> usize {
@@ -89,6 +111,27 @@ impl<'a> View<'a> {
     }
 }
 
+/// A string, a colon or a number in valid JSON.
+static JSON_TOKEN: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r#""(?:[^"\\]|\\.)*"|:|-?[0-9][0-9.eE+-]*"#).expect("a regular expression"));
+
+/// Whether parsing a JSON number changes its significant digits.
+fn is_rounded(number: &str) -> bool {
+    let digits = |number: &str| {
+        let mantissa = number.split(['e', 'E']).next().unwrap_or_default();
+        mantissa.replace(['.', '-'], "").trim_matches('0').to_owned()
+    };
+    number.parse::<Value>().is_ok_and(|parsed| digits(&parsed.to_string()) != digits(number))
+}
+
+fn count_keys(value: &Value) -> usize {
+    match value {
+        Value::Object(members) => members.len() + members.values().map(count_keys).sum::<usize>(),
+        Value::Array(items) => items.iter().map(count_keys).sum(),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => 0,
+    }
+}
+
 /// A difference between two payloads.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Change {
@@ -103,13 +146,19 @@ pub struct Change {
 
 /// Compares two payloads [of the same kind](super::Decoded::is_like). Stops after [`MAX_CHANGES`] differences.
 ///
-/// If both payloads are JSON or a similar format, it compares their fields. Otherwise it compares their lines, and the
-/// path `/0` is the first line. If items were added or removed at one place of a list, only these items are returned.
+/// If both payloads are JSON or a similar format, it compares their fields. Otherwise, or if their fields
+/// [would not be exact](View::is_lossy_json), it compares their lines, and the path `/0` is the first line.
+///
+/// If items were added or removed at one place of a list, only these items are returned.
 /// If that happened at several places, the items between these places are returned too.
 #[must_use]
 pub fn changes(before: &[u8], after: &[u8]) -> Vec<Change> {
-    let (before, after) = match (Encoding::guess(before), Encoding::guess(after)) {
-        (Some((_, before)), Some((_, after))) => (before, after),
+    let exact_tree = |payload| {
+        let (encoding, tree) = Encoding::guess(payload)?;
+        (encoding != Encoding::Json || !View::new(payload).is_lossy_json()).then_some(tree)
+    };
+    let (before, after) = match (exact_tree(before), exact_tree(after)) {
+        (Some(before), Some(after)) => (before, after),
         _ => (lines(before), lines(after)),
     };
     let mut changes = Vec::new();
@@ -169,6 +218,23 @@ mod tests {
         assert!(view.hex(7..9).is_empty());
         let broken = View::new(b"ab\xffc").text();
         assert_eq!((broken.text.as_ref(), broken.broken_at), ("ab\u{fffd}c", Some(2)));
+    }
+
+    #[test]
+    fn rounded_numbers_and_repeated_keys_are_noticed() {
+        for (json, is_lossy) in [
+            (r#"{"a":[1.50,-0,1e3,18446744073709551615,-9223372036854775808,0.1],"b":"1:\"2:","c":true}"#, false),
+            ("no [JSON", false),
+            ("[18446744073709551617]", true),
+            ("[-9223372036854775809]", true),
+            ("[0.12345678901234567890123]", true),
+            ("[1e-999]", true),
+            (r#"42["say",{"a":1,"a":2}]"#, true),
+        ] {
+            assert_eq!(View::new(json.as_bytes()).is_lossy_json(), is_lossy, "{json}");
+        }
+        let changed = changes(b"[18446744073709551617]", b"[18446744073709551618]");
+        assert_eq!(changed[0].after, Some(json!("[18446744073709551618]")));
     }
 
     #[test]

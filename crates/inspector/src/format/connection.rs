@@ -30,6 +30,9 @@ pub(super) struct ConnectionJson {
     /// The number of frames that were recorded and are not in this file.
     #[serde(skip_serializing_if = "is_default")]
     forgotten_frames: u64,
+    /// Whether the frame headers were not recorded, as in a browser's HAR.
+    #[serde(skip_serializing_if = "is_default")]
+    lacks_headers: bool,
     /// How the handshake violates the protocol.
     #[serde(skip_serializing_if = "is_default")]
     faults: Vec<String>,
@@ -87,6 +90,7 @@ impl ConnectionJson {
             from_client: figures(&connection.from_client),
             from_server: figures(&connection.from_server),
             forgotten_frames: connection.forgotten_frames,
+            lacks_headers: connection.lacks_headers,
             faults: connection.handshake.faults.clone(),
             end: connection.end.as_ref().map(EndJson::new),
         }
@@ -101,6 +105,7 @@ impl ConnectionJson {
         };
         Connection {
             waiting_bytes: 0,
+            lacks_headers: self.lacks_headers,
             id,
             opened_at,
             client: self.client,

@@ -67,6 +67,9 @@ pub(super) struct FrameJsonDetails<'f> {
     /// The frame's number in its connection.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) number: Option<u64>,
+    /// `false` if the header was not recorded, as in a browser's HAR.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) header: Option<bool>,
     /// The FIN bit. It is only stored if it is `false`: more fragments of the message follow.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) fin: Option<bool>,
@@ -79,7 +82,8 @@ pub(super) struct FrameJsonDetails<'f> {
     /// The masking key as eight hexadecimal digits.
     #[serde(skip_serializing_if = "Option::is_none")]
     mask: Option<String>,
-    /// The size of the header, if the length is not encoded in its shortest form.
+    /// The size of the header, if the length is not encoded in its shortest form, or if a client did not mask its
+    /// frame.
     #[serde(skip_serializing_if = "Option::is_none")]
     header_bytes: Option<u8>,
     /// The size of the payload, if the payload is incomplete.
@@ -133,13 +137,16 @@ impl<'f> FrameJsonDetails<'f> {
         let own_payload = if differs_from_message { payload } else { None };
         // The kind is itself an `Option`: it is `None` if the frame ends no message.
         let unexpected_kind = unless(message.map(|message| message.kind), assumed_kind);
+        let is_shortest = frame.header_bytes == shortest_header(frame.mask.is_some(), frame.payload_bytes);
+        let is_usual_header = is_shortest && (frame.from == Side::Server || frame.mask.is_some());
         Self {
             number: Some(frame.number),
+            header: unless(frame.has_header(), true),
             fin: unless(frame.fin, true),
             rsv: unless(frame.reserved, 0),
             opcode: unless(frame.opcode, assumed_opcode),
             mask: frame.mask.map(|mask| format!("{:08x}", u32::from_be_bytes(mask))),
-            header_bytes: unless(frame.header_bytes, shortest_header(frame.mask.is_some(), frame.payload_bytes)),
+            header_bytes: (frame.has_header() && !is_usual_header).then_some(frame.header_bytes),
             payload_bytes: unless(frame.payload_bytes, payload.map_or(0, |payload| payload.len() as u64)),
             base64: None,
             payload: own_payload.map(|payload| STANDARD.encode(payload)),
@@ -158,6 +165,7 @@ impl<'f> FrameJsonDetails<'f> {
     /// Creates the frame with this number. Fails if its data is inconsistent.
     pub(super) fn frame(self, number: u64, outline: FrameOutline) -> Result<Frame, String> {
         let FrameOutline { connection, at, from, opcode, message, content } = outline;
+        let has_header = self.has_header(from);
         let mut content = match &self.base64 {
             Some(base64) => decoded(base64)?,
             None => content,
@@ -182,7 +190,7 @@ impl<'f> FrameJsonDetails<'f> {
             reserved: at_most("reserved bits", self.rsv.unwrap_or(0), 7)?,
             opcode: at_most("an opcode", self.opcode.unwrap_or(opcode), 15)?,
             mask,
-            header_bytes: self.header_bytes.unwrap_or(shortest),
+            header_bytes: if has_header { self.header_bytes.unwrap_or(shortest) } else { 0 },
             payload_bytes,
             payload,
             message: None,
@@ -193,7 +201,7 @@ impl<'f> FrameJsonDetails<'f> {
 
         // A header has one of three sizes, plus four bytes for a masking key (RFC 6455 §5.2).
         let headers = [2, 4, 10].map(|bytes| if mask.is_some() { bytes + 4 } else { bytes });
-        if !headers.contains(&frame.header_bytes) || frame.header_bytes < shortest {
+        if has_header && (!headers.contains(&frame.header_bytes) || frame.header_bytes < shortest) {
             return Err(format!("expected a header of {shortest} bytes or more, found {}", frame.header_bytes));
         }
 
@@ -210,6 +218,15 @@ impl<'f> FrameJsonDetails<'f> {
             payload: content,
         });
         Ok(Frame { message, ..frame })
+    }
+
+    /// Whether the file has the header of a frame that `from` sent.
+    fn has_header(&self, from: Side) -> bool {
+        if self.mask.is_some() || self.rsv.is_some() || self.header_bytes.is_some() {
+            return true;
+        }
+        // A client must mask its frames. Without a key or a violation, nobody has seen this frame on the wire.
+        self.header.unwrap_or(from == Side::Server || self.violation.is_some())
     }
 }
 

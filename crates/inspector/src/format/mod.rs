@@ -19,6 +19,7 @@ mod date;
 pub mod devtools;
 mod frame;
 pub mod har;
+mod headers;
 mod masked;
 pub mod ndjson;
 mod objects;
@@ -38,7 +39,7 @@ pub const MAX_FILE_BYTES: usize = 512 << 20;
 #[non_exhaustive]
 pub enum ReadError {
     /// The file is larger than [`MAX_FILE_BYTES`].
-    #[error("expected at most {MAX_FILE_BYTES} bytes, found {0}")]
+    #[error("the file is too large: expected at most {MAX_FILE_BYTES} bytes, found {0}")]
     TooLarge(usize),
     /// The file has none of the known formats.
     #[error("expected a recording (a HAR, or lines of JSON), found {0}")]
@@ -110,6 +111,9 @@ pub(crate) fn read_with_attached(bytes: &[u8], load: &mut har::LoadFile<'_>) -> 
         return unknown("a zip archive, which has to be unpacked first");
     }
     let Ok(text) = text::decode(bytes) else { return unknown("bytes that are no text in UTF-8 or UTF-16") };
+    if is_transcript(&text) {
+        return unknown("a text export, which cannot be opened again");
+    }
     let first = match Objects::new(&text).next() {
         None => return Ok(Recording::default()),
         Some(Ok(first)) => first.json,
@@ -125,7 +129,9 @@ pub(crate) fn read_with_attached(bytes: &[u8], load: &mut har::LoadFile<'_>) -> 
     };
     match serde_json::from_str(first) {
         Ok(FormatProbe { kind: Some(_), .. }) => {
-            of_objects(&text, ndjson::entry).map(|(entries, cut_in_line)| Recording { entries, cut_in_line })
+            let (mut entries, cut_in_line) = of_objects(&text, ndjson::entry)?;
+            headers::mark_missing(&mut entries);
+            Ok(Recording { entries, cut_in_line })
         }
         Ok(FormatProbe { method: Some(_), .. }) => devtools::read_events(&text),
         Ok(FormatProbe { log: Some(_), .. }) => {
@@ -134,6 +140,12 @@ pub(crate) fn read_with_attached(bytes: &[u8], load: &mut har::LoadFile<'_>) -> 
         Ok(FormatProbe { .. }) => unknown("JSON without `kind`, `method` or `log`"),
         Err(_) => unknown(&format!("`{}..`", first.chars().take(20).collect::<String>().escape_debug())),
     }
+}
+
+/// Whether `text` begins like a [`transcript`]: with a date and the number of a connection.
+fn is_transcript(text: &str) -> bool {
+    let mut words = text.split_whitespace();
+    words.next().and_then(date::read).is_some() && words.next().is_some_and(|word| word.starts_with('#'))
 }
 
 /// Reads all complete objects of a file.

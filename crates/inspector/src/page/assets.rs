@@ -38,6 +38,7 @@ const FILES: &[(&str, &str)] = &[
     ("feed.js", include_str!("../ui/feed.js")),
     ("figures.js", include_str!("../ui/figures.js")),
     ("filter.js", include_str!("../ui/filter.js")),
+    ("focus.js", include_str!("../ui/focus.js")),
     ("frame.js", include_str!("../ui/frame.js")),
     ("frames.js", include_str!("../ui/frames.js")),
     ("grid.js", include_str!("../ui/grid.js")),

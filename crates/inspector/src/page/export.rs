@@ -1,14 +1,15 @@
 //! Exports a recording as a file, in pieces that fit into the output limit of a connection. A piece is sent as text, so
 //! it ends between two characters.
 
+use std::collections::{HashMap, HashSet};
+
 use serde_json::{Value, json};
 
 use super::request::ExportFormat;
 use super::request_handler::PageError;
-use crate::decode::Protocol;
-use crate::query::{Candidate, Query};
-use crate::record::Entry;
-use crate::view::meaning;
+use crate::query::Query;
+use crate::record::{Entry, Frame, Side};
+use crate::view::Watcher;
 use crate::{Recorder, format};
 
 /// The size of a piece.
@@ -29,7 +30,7 @@ impl Export {
         only: Option<u64>,
     ) -> Result<Self, PageError> {
         let query = Query::parse(query).map_err(PageError::new)?;
-        let entries = wanted(recorder, &query, only);
+        let entries = wanted(recorder, query, only);
         let mut text = Vec::new();
         let (name, mime, written) = match kind {
             ExportFormat::Har => ("recording.har", "application/json", format::har::write(&entries, &mut text)),
@@ -39,6 +40,13 @@ impl Export {
             ExportFormat::Text => ("recording.txt", "text/plain", format::transcript::write(&entries, &mut text)),
         };
         written.map_err(PageError::new)?;
+        if kind != ExportFormat::Text && text.len() > format::MAX_FILE_BYTES {
+            return Err(PageError::new(format!(
+                "the file would have {} bytes, but the inspector can open at most {}; choose a socket or set a filter",
+                text.len(),
+                format::MAX_FILE_BYTES
+            )));
+        }
         Ok(Self { name, mime, text: String::from_utf8(text).map_err(PageError::new)? })
     }
 
@@ -58,25 +66,55 @@ impl Export {
     }
 }
 
-fn wanted(recorder: &Recorder, query: &Query, only: Option<u64>) -> Vec<Entry> {
+/// A frame in a recording: its connection and its number.
+type FrameId = (u64, u64);
+
+/// The entries to export. The filter selects the same frames as in the page's list.
+fn wanted(recorder: &Recorder, query: Query, only: Option<u64>) -> Vec<Entry> {
     let mut entries = recorder.follow().take(usize::MAX);
-    let connections: std::collections::HashMap<_, _> = recorder.connections().into_iter().map(|c| (c.id, c)).collect();
-    entries.retain(|entry| {
-        let Some(connection) = connections.get(&entry.connection()) else { return false };
-        let Entry::Frame(frame) = entry else { return only.is_none_or(|only| only == connection.id) };
-        let protocol = Protocol::recognise(&connection.handshake);
-        let decoded = std::cell::LazyCell::new(|| meaning(protocol, frame));
-        let is_wanted = only.is_none_or(|only| only == connection.id);
-        is_wanted && query.matches(&Candidate { connection, frame, decoded: &decoded })
-    });
-    // Leaves out connections without a matching frame.
-    if !query.takes_everything() {
-        let is_frame = |entry: &&Entry| matches!(entry, Entry::Frame(_));
-        let with_frames: std::collections::HashSet<_> =
-            entries.iter().filter(is_frame).map(Entry::connection).collect();
-        entries.retain(|entry| with_frames.contains(&entry.connection()));
+    entries.retain(|entry| only.is_none_or(|only| only == entry.connection()));
+    if query.takes_everything() {
+        return entries;
     }
+    let rows = Watcher::new(recorder, query, only).rows(entries.clone());
+    let matching = rows.iter().filter_map(|row| Some((row.connection, row.number?))).collect();
+    let frames = with_whole_messages(&entries, matching);
+    let connections: HashSet<_> = frames.iter().map(|(connection, _)| *connection).collect();
+    entries.retain(|entry| match entry {
+        Entry::Frame(frame) => frames.contains(&id_of(frame)),
+        Entry::Open(_) | Entry::Violation { .. } | Entry::End { .. } => connections.contains(&entry.connection()),
+    });
     entries
+}
+
+/// Adds or removes fragments, so that each message has all of its frames or none. Its last frame decides, because only
+/// that one has the content of the message.
+fn with_whole_messages(entries: &[Entry], mut selected: HashSet<FrameId>) -> HashSet<FrameId> {
+    let mut unfinished = HashMap::<(u64, Side), Vec<FrameId>>::new();
+    for entry in entries {
+        let Entry::Frame(frame) = entry else { continue };
+        if frame.is_control() {
+            continue;
+        }
+        let fragments = unfinished.entry((frame.connection, frame.from)).or_default();
+        let Some(message) = &frame.message else {
+            fragments.push(id_of(frame));
+            continue;
+        };
+        let is_selected = selected.contains(&id_of(frame));
+        for fragment in fragments.drain(..).filter(|(_, number)| *number >= message.first) {
+            if is_selected {
+                selected.insert(fragment);
+            } else {
+                selected.remove(&fragment);
+            }
+        }
+    }
+    selected
+}
+
+const fn id_of(frame: &Frame) -> FrameId {
+    (frame.connection, frame.number)
 }
 
 #[cfg(test)]

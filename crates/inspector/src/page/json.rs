@@ -27,10 +27,10 @@ pub(super) fn connection(connection: &Connection, is_live: bool, round_trip: Opt
         json!({
             "at": end.at.seconds(),
             "by": end.by.map(crate::record::Side::name),
-            "code": end.code,
+            "code": end.known_code(),
             "name": name_of_close(end.code),
             "reason": end.reason,
-            "isClean": end.is_clean,
+            "isClean": end.has_details().then_some(end.is_clean),
             "cause": end.cause,
         })
     });
@@ -49,6 +49,7 @@ pub(super) fn connection(connection: &Connection, is_live: bool, round_trip: Opt
         "topics": connection.topics,
         "fromClient": tally(&connection.from_client),
         "fromServer": tally(&connection.from_server),
+        "lacksHeaders": connection.lacks_headers,
         "forgotten": connection.forgotten_frames,
         "queueBytes": connection.waiting_bytes,
         "rtt": round_trip.map(Duration::as_secs_f64),

@@ -54,8 +54,9 @@ impl TopicPresences {
         }
     }
 
+    /// The metas are JSON in a string, because a browser would round their large integers.
     pub(super) fn to_json(&self) -> Vec<Value> {
-        self.0.iter().map(|(key, metas)| json!({ "key": key, "metas": metas })).collect()
+        self.0.iter().map(|(key, metas)| json!({ "key": key, "metas": json!(metas).to_string() })).collect()
     }
 }
 
@@ -72,6 +73,6 @@ mod tests {
         presences.handle_event("presence_diff", &diff);
         presences.handle_event("presence_diff", &diff);
         presences.handle_event("presence_diff", &json!(7));
-        assert_eq!(presences.to_json(), [json!({ "key": "ada", "metas": [{ "phx_ref": "3" }] })]);
+        assert_eq!(presences.to_json(), [json!({ "key": "ada", "metas": r#"[{"phx_ref":"3"}]"# })]);
     }
 }

@@ -63,17 +63,8 @@ pub(super) enum InspectorRequest {
     Statistics {
         connection: Option<u64>,
     },
-    /// Returns a piece of the exported file. `next` is the offset of the piece, which the previous reply gave; `None`
-    /// for the first piece.
-    Export {
-        format: ExportFormat,
-        query: String,
-        connection: Option<u64>,
-        next: Option<usize>,
-    },
-    Import {
-        text: String,
-    },
+    Export(ExportRequest),
+    Import(ImportPiece),
     Clear {},
     Faults {},
     SetFaults {
@@ -88,6 +79,29 @@ pub(super) enum InspectorRequest {
         text: Option<String>,
         base64: Option<String>,
     },
+}
+
+/// Asks for a piece of the exported file.
+#[derive(Debug, Deserialize)]
+pub(super) struct ExportRequest {
+    pub(super) format: ExportFormat,
+    pub(super) query: String,
+    pub(super) connection: Option<u64>,
+    /// The offset of the piece, which the previous reply gave; `None` for the first piece.
+    pub(super) next: Option<usize>,
+}
+
+/// A piece of a file to import, as text or in base64.
+#[derive(Debug, Deserialize)]
+pub(super) struct ImportPiece {
+    pub(super) text: Option<String>,
+    pub(super) base64: Option<String>,
+    /// The number of bytes before this piece.
+    #[serde(default)]
+    pub(super) before: usize,
+    /// The number of bytes after this piece.
+    #[serde(default)]
+    pub(super) after: usize,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize)]

@@ -8,12 +8,11 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use wingbeat_websocket::CloseCode;
 
-use super::export::Export;
 use super::request::{HoldVerdict, InspectorRequest, SentKind};
 use super::traffic::Traffic;
 use super::{PageContext, RecordingSource, detail, json};
 use crate::faults::Rules;
-use crate::{Decision, RemoteError, format};
+use crate::{Decision, RemoteError};
 
 /// An error message for the page.
 #[derive(Debug)]
@@ -41,12 +40,11 @@ impl From<RemoteError> for PageError {
 pub(super) struct RequestHandler {
     context: Arc<PageContext>,
     traffic: Option<Traffic>,
-    export: Option<Export>,
 }
 
 impl RequestHandler {
     pub(super) fn new(context: Arc<PageContext>) -> Self {
-        Self { context, traffic: None, export: None }
+        Self { context, traffic: None }
     }
 
     pub(super) fn answer(&mut self, request: InspectorRequest) -> Result<Value, PageError> {
@@ -80,13 +78,6 @@ impl RequestHandler {
                 None => self.traffic().statistics(),
                 only => Traffic::new(recorder, only).updated().statistics(),
             }),
-            InspectorRequest::Export { format, query, connection, next } => {
-                self.export(format, &query, connection, next)
-            }
-            InspectorRequest::Import { text } => {
-                let entries = format::read(text.as_bytes()).map_err(PageError::new)?;
-                Ok(json!({ "connections": recorder.load(entries) }))
-            }
             InspectorRequest::Clear {} => {
                 recorder.clear();
                 Ok(json!({}))
@@ -104,6 +95,8 @@ impl RequestHandler {
             }
             InspectorRequest::Next { .. }
             | InspectorRequest::Watch { .. }
+            | InspectorRequest::Export(_)
+            | InspectorRequest::Import(_)
             | InspectorRequest::Kick { .. }
             | InspectorRequest::Disconnect { .. } => {
                 unreachable!("answered by the channel")
@@ -121,6 +114,7 @@ impl RequestHandler {
         json!({
             "connections": connections.collect::<Vec<_>>(),
             "unrecorded": recorder.unrecorded(),
+            "hasHttpClients": recorder.has_http_clients(),
             "bytes": recorder.bytes(),
             "maxBytes": recorder.options().max_bytes,
         })
@@ -129,23 +123,6 @@ impl RequestHandler {
     /// Returns the current statistics, and creates them on first use.
     fn traffic(&mut self) -> &Traffic {
         self.traffic.get_or_insert_with(|| Traffic::new(&self.context.recorder, None)).updated()
-    }
-
-    fn export(
-        &mut self,
-        format: super::request::ExportFormat,
-        query: &str,
-        connection: Option<u64>,
-        next: Option<usize>,
-    ) -> Result<Value, PageError> {
-        let export = match (self.export.take(), next) {
-            (Some(export), Some(_)) => export,
-            (None, Some(_)) => return Err(PageError::new("this export was already downloaded; please export again")),
-            (_, None) => Export::new(&self.context.recorder, format, query, connection)?,
-        };
-        let (answer, is_over) = export.piece(next.unwrap_or(0));
-        self.export = if is_over { None } else { Some(export) };
-        Ok(answer)
     }
 
     fn rules(&self, new: Option<&[String]>) -> Result<Value, PageError> {
@@ -170,7 +147,7 @@ impl RequestHandler {
     }
 }
 
-fn payload(kind: SentKind, text: Option<String>, base64: Option<String>) -> Result<Vec<u8>, PageError> {
+pub(super) fn payload(kind: SentKind, text: Option<String>, base64: Option<String>) -> Result<Vec<u8>, PageError> {
     match (text, base64) {
         (Some(text), None) => Ok(text.into_bytes()),
         (None, Some(base64)) => {

@@ -186,7 +186,8 @@ impl Traffic {
                 "connection": unanswered.connection(),
                 "number": unanswered.frame,
                 "request": unanswered.name(),
-                "age": seconds(unanswered.age(now)),
+                // The request of an imported connection has not been waiting until now.
+                "age": self.recorder.is_live(unanswered.connection()).then(|| seconds(unanswered.age(now))),
             })
         });
         json!({
@@ -206,7 +207,10 @@ impl TopicStatistics {
         if second > self.seconds[0].second {
             self.seconds = [MessagesInSecond { second, messages: 0 }, self.seconds[0]];
         }
-        self.seconds[0].messages += 1;
+        // Older messages, such as those of an import, do not belong to the current rate.
+        if let Some(counted) = self.seconds.iter_mut().find(|counted| counted.second == second) {
+            counted.messages += 1;
+        }
     }
 
     /// The messages in the last complete second.

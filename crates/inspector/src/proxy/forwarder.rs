@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::header::{CONNECTION, CONTENT_TYPE, HOST, HeaderName, HeaderValue, ORIGIN, TE, UPGRADE};
+use http::header::{ACCEPT, CONNECTION, CONTENT_TYPE, HOST, HeaderName, HeaderValue, ORIGIN, TE, UPGRADE};
 use http::{HeaderMap, Method, Request, Response, StatusCode, Version};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Empty, Full};
@@ -130,6 +130,9 @@ impl Forwarder {
         if requests_websocket(request.headers()) {
             return self.upgrade(request).await;
         }
+        if replaces_websocket(&request) {
+            self.context.recorder.note_http_client();
+        }
         remove_hop_headers(request.headers_mut());
         *request.version_mut() = Version::HTTP_11;
         let connection = self.connection.lock().take();
@@ -230,6 +233,15 @@ fn items<'h>(headers: &'h HeaderMap, name: &HeaderName) -> impl Iterator<Item = 
 /// Whether the request tries to open a WebSocket, even if it is invalid.
 fn requests_websocket(headers: &HeaderMap) -> bool {
     items(headers, &UPGRADE).any(|item| item.eq_ignore_ascii_case(b"websocket"))
+}
+
+/// Whether the request is for server-sent events, or a long poll of Phoenix, Socket.IO or SockJS.
+fn replaces_websocket<B>(request: &Request<B>) -> bool {
+    let last_segment = request.uri().path().rsplit('/').next();
+    let mut parameters = request.uri().query().unwrap_or_default().split('&');
+    matches!(last_segment, Some("longpoll" | "xhr_send" | "xhr_streaming"))
+        || parameters.any(|parameter| parameter == "transport=polling")
+        || items(request.headers(), &ACCEPT).any(|item| item == b"text/event-stream")
 }
 
 /// Removes headers that are only for the next hop (RFC 9110 §7.6.1). hyper sets the length of the body again.

@@ -4,6 +4,8 @@
 //! In the table, each closure gets the frame to test as `c`, a `Candidate`. `wanted` is the pattern that the user typed
 //! after the key.
 
+use wingbeat_websocket::MessageKind;
+
 use super::{Candidate, number::Unit, pattern::Pattern};
 use crate::problem;
 use crate::record::{Origin, Side};
@@ -128,9 +130,16 @@ pub static KEYS: &[Key] = &[
     Key::number("size", "Bytes of the message, inflated, or else of the payload.", "size:>1k", Unit::Bytes, |c| {
         Some(c.frame.message.as_ref().map_or(c.frame.payload_bytes, |message| message.message_bytes))
     }),
-    Key::number("wire", "Bytes of the frame on the wire, header included.", "wire:>=64", Unit::Bytes, |c| {
-        Some(c.frame.wire_bytes())
-    }),
+    Key::number(
+        "wire",
+        "Bytes of the message or frame on the wire, headers included.",
+        "wire:>=64",
+        Unit::Bytes,
+        |c| {
+            let wire_bytes = c.frame.message.as_ref().map_or(c.frame.wire_bytes(), |message| message.wire_bytes);
+            c.frame.has_header().then_some(wire_bytes)
+        },
+    ),
     Key::number("time", "The time since the connection opened.", "time:>2s", Unit::Time, |c| {
         c.frame.at.since(c.connection.opened_at).as_micros().try_into().ok()
     }),
@@ -167,8 +176,10 @@ static FROM: &[Choice] = &[
 ];
 
 static OPCODES: &[Choice] = &[
-    choice("text", "Begins a text message.", |c| c.frame.opcode == 0x1),
-    choice("binary", "Begins a binary message.", |c| c.frame.opcode == 0x2),
+    choice("text", "A text message, or its first frame.", |c| c.frame.opcode == 0x1 || ends(c, MessageKind::Text)),
+    choice("binary", "A binary message, or its first frame.", |c| {
+        c.frame.opcode == 0x2 || ends(c, MessageKind::Binary)
+    }),
     choice("continuation", "Continues a message.", |c| c.frame.opcode == 0x0),
     choice("close", "Begins or answers the closing handshake.", |c| c.frame.opcode == CLOSE),
     choice("ping", "Asks for a Pong.", |c| c.frame.opcode == 0x9),
@@ -190,7 +201,9 @@ static IS: &[Choice] = &[
     choice("fragment", "Part of a message in several frames.", |c| {
         !c.frame.is_control() && (!c.frame.fin || c.frame.opcode == 0x0)
     }),
-    choice("compressed", "RSV1 is set: it begins a compressed message.", |c| c.frame.reserved & 4 != 0),
+    choice("compressed", "A compressed message, or its first frame, which has RSV1 set.", |c| {
+        c.frame.reserved & 4 != 0
+    }),
     choice("masked", "Its payload was masked.", |c| c.frame.mask.is_some()),
     choice("violation", "It breaks a rule of RFC 6455.", |c| c.frame.violation.is_some()),
     choice("injected", "A user of the inspector has sent it.", |c| c.frame.origin == Origin::Injected),
@@ -199,6 +212,11 @@ static IS: &[Choice] = &[
 ];
 
 const CLOSE: u8 = 0x8;
+
+/// Whether a message of this kind ends with the frame.
+fn ends(candidate: &Candidate<'_>, kind: MessageKind) -> bool {
+    candidate.frame.message.as_ref().is_some_and(|message| message.kind == kind)
+}
 
 /// The close code that a frame matches: the code of a Close frame, or 1006 for the last frame of a connection that
 /// ended without a Close.

@@ -28,6 +28,9 @@ pub struct Connection {
     pub from_server: Tally,
     /// Frames that were recorded and then removed, because a limit was reached.
     pub forgotten_frames: u64,
+    /// Whether it comes from a file with messages but [no frame headers](super::Frame::has_header), such as a browser's
+    /// HAR. Its counters then have only the messages and the size of their payloads.
+    pub lacks_headers: bool,
     /// How the connection ended; `None` while it is open.
     pub end: Option<End>,
 }
@@ -127,4 +130,26 @@ pub struct End {
     pub is_clean: bool,
     /// A description of the cause, if more is known than the code tells.
     pub cause: Option<String>,
+}
+
+impl End {
+    /// Whether the recording tells who sent a Close frame. Files from other programs may have only a time or a code.
+    /// [`by`](Self::by) and [`is_clean`](Self::is_clean) then mean nothing.
+    #[must_use]
+    pub const fn has_details(&self) -> bool {
+        // A recorder has seen either a Close and its sender, or none, which is 1006.
+        self.by.is_some() || self.is_clean || self.code == 1006
+    }
+
+    /// The close code; `None` if the recording does not have it.
+    #[must_use]
+    pub const fn known_code(&self) -> Option<u16> {
+        if self.code == 1005 && !self.has_details() { None } else { Some(self.code) }
+    }
+
+    /// Whether the connection is known to have ended without a Close from both sides.
+    #[must_use]
+    pub const fn is_unclean(&self) -> bool {
+        self.has_details() && !self.is_clean
+    }
 }

@@ -1,6 +1,9 @@
 //! Timestamps of recordings. Files store them as seconds in a float, which is exact to the microsecond in this century.
 
+use std::collections::HashMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use super::Entry;
 
 /// A point in time: microseconds since 1970.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -59,6 +62,22 @@ impl Timestamp {
 impl From<SystemTime> for Timestamp {
     fn from(time: SystemTime) -> Self {
         Self(time.duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64)
+    }
+}
+
+impl Entry {
+    /// Sorts entries by time. The entries of one connection keep their order even if their times go backward, as they
+    /// can in a browser's HAR or after the clock was set.
+    pub(crate) fn sorted_by_time(entries: Vec<Self>) -> Vec<Self> {
+        let mut latest = HashMap::<u64, Timestamp>::new();
+        let with_key = |entry: Self| {
+            let latest = latest.entry(entry.connection()).or_default();
+            *latest = entry.at().max(*latest);
+            (*latest, entry)
+        };
+        let mut keyed: Vec<_> = entries.into_iter().map(with_key).collect();
+        keyed.sort_by_key(|(at, _)| *at);
+        keyed.into_iter().map(|(_, entry)| entry).collect()
     }
 }
 

@@ -69,9 +69,7 @@ impl Follower {
                 break;
             }
         }
-        // The sort is stable, so the entries of one connection stay in order.
-        entries.sort_by_key(Entry::at);
-        entries
+        Entry::sorted_by_time(entries)
     }
 
     fn read(&mut self, tape: &Tape, max: usize, entries: &mut Vec<Entry>) {
@@ -82,7 +80,7 @@ impl Follower {
         if is_new {
             // The `Open` entry describes the connection as it was when it opened, without later counters, topics and
             // end.
-            let Connection { opened_at, client, handshake, .. } = &content.connection;
+            let Connection { opened_at, client, handshake, lacks_headers, .. } = &content.connection;
             let client = *client;
             let handshake = handshake.clone();
             entries.push(Entry::Open(Box::new(Connection {
@@ -90,6 +88,7 @@ impl Follower {
                 opened_at: *opened_at,
                 client,
                 handshake,
+                lacks_headers: *lacks_headers,
                 ..Connection::default()
             })));
         }

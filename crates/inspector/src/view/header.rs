@@ -24,9 +24,12 @@ pub struct Field {
     pub section: &'static str,
 }
 
-/// The fields of a frame's header, in order.
+/// The fields of a frame's header, in order. Empty if the header [was not recorded](Frame::has_header).
 #[must_use]
 pub fn fields(frame: &Frame) -> Vec<Field> {
+    if !frame.has_header() {
+        return Vec::new();
+    }
     let mut fields = Fields::default();
     let is_message = !frame.is_control();
     fields.flag(

@@ -20,6 +20,7 @@ pub struct Row {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub number: Option<u64>,
     /// The kind: `open`, `text`, `binary`, `continuation`, `close`, `ping`, `pong`, `reserved`, `violation` or `end`.
+    /// The last frame of a fragmented message has the kind of that message.
     pub kind: &'static str,
     /// The sender, `client` or `server`; `None` for the beginning and the end.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -30,6 +31,9 @@ pub struct Row {
     pub since_open: f64,
     /// The time since the previous event of the connection.
     pub since_previous: f64,
+    /// Whether the frame's header [was recorded](Frame::has_header). If not, its bits, its masking key and its size on
+    /// the wire are unknown and must not be shown.
+    pub has_header: bool,
     /// The first byte of the frame: FIN, the reserved bits and the opcode.
     pub first_byte: u8,
     /// The masking key as eight hexadecimal digits.
@@ -90,6 +94,7 @@ impl Row {
             kind: kind(frame),
             from: Some(frame.from.name()),
             at: frame.at.seconds(),
+            has_header: frame.has_header(),
             first_byte: u8::from(frame.fin) << 7 | frame.reserved << 4 | frame.opcode,
             mask: frame.mask.map(|key| format!("{:08x}", u32::from_be_bytes(key))),
             wire_bytes: message.map_or(frame.wire_bytes(), |message| message.wire_bytes),
@@ -113,14 +118,17 @@ impl Row {
     pub(super) fn of_open(connection: &Connection) -> Self {
         let handshake = &connection.handshake;
         let faults = handshake.faults.join("; ");
-        let outcome = format!("{} {} → {}", handshake.method, handshake.url, handshake.status);
+        let outcome = match handshake.status {
+            0 => format!("{} {} (no response was recorded)", handshake.method, handshake.url),
+            status => format!("{} {} → {status}", handshake.method, handshake.url),
+        };
         let preview = if faults.is_empty() { outcome } else { format!("{outcome}: {faults}") };
         Self {
             connection: connection.id,
             kind: "open",
             at: connection.opened_at.seconds(),
             preview,
-            is_error: !handshake.is_accepted() || !handshake.faults.is_empty(),
+            is_error: handshake.refusal().is_some() || !handshake.faults.is_empty(),
             ..Self::default()
         }
     }
@@ -129,18 +137,19 @@ impl Row {
     pub(super) fn of_end(connection: &Connection, end: &End) -> Self {
         let by = end.by.map_or_else(String::new, |by| format!(" by the {}", by.name()));
         let reason = if end.reason.is_empty() { String::new() } else { format!(": {}", end.reason) };
-        let clean = if end.is_clean { "" } else { ", not clean" };
+        let clean = if end.is_unclean() { ", not clean" } else { "" };
+        let code = end.known_code().map_or_else(|| "closed".to_owned(), code_with_name);
         let cause = end.cause.as_ref().map_or_else(String::new, |cause| format!(" ({cause})"));
         let preview = match connection.handshake.refusal() {
             Some(status) => format!("refused with {status}"),
-            None => format!("{}{by}{reason}{clean}{cause}", code_with_name(end.code)),
+            None => format!("{code}{by}{reason}{clean}{cause}"),
         };
         Self {
             connection: connection.id,
             kind: "end",
             at: end.at.seconds(),
             preview,
-            is_error: !end.is_clean || !is_normal_code(end.code),
+            is_error: end.is_unclean() || !is_normal_code(end.code),
             ..Self::default()
         }
     }
@@ -156,7 +165,8 @@ impl Row {
 }
 
 fn kind(frame: &Frame) -> &'static str {
-    match frame.known_opcode() {
+    let of_message = frame.message.as_ref().map(|message| Opcode::from(message.kind));
+    match of_message.or(frame.known_opcode()) {
         Some(Opcode::Continuation) => "continuation",
         Some(Opcode::Text) => "text",
         Some(Opcode::Binary) => "binary",

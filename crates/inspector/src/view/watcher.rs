@@ -1,8 +1,11 @@
 //! Follows a recording and returns decoded rows that match a filter. Frames that do not match are decoded too, because
 //! latencies and the protocol of a connection depend on all frames.
 
+use std::borrow::Cow;
 use std::cell::LazyCell;
 use std::collections::HashMap;
+
+use wingbeat_websocket::Opcode;
 
 use super::{Row, meaning};
 use crate::decode::{Decoded, Latencies, Protocol};
@@ -25,6 +28,22 @@ struct WatchedConnection {
     connection: Connection,
     protocol: Option<Protocol>,
     previous: Timestamp,
+    /// The reserved bits of the first frame in the current message of each side.
+    reserved: [u8; 2],
+}
+
+impl WatchedConnection {
+    /// The frame as filters see it. The last frame stands for its message, so it gets RSV1 from the first one, which
+    /// alone has that bit if the message is compressed (RFC 7692 §6).
+    fn filtered<'f>(&mut self, frame: &'f Frame) -> Cow<'f, Frame> {
+        let reserved = &mut self.reserved[frame.from as usize];
+        if matches!(frame.known_opcode(), Some(Opcode::Text | Opcode::Binary)) {
+            *reserved = frame.reserved;
+        } else if frame.message.is_some() && *reserved != 0 {
+            return Cow::Owned(Frame { reserved: *reserved, ..frame.clone() });
+        }
+        Cow::Borrowed(frame)
+    }
 }
 
 impl Watcher {
@@ -47,6 +66,11 @@ impl Watcher {
     /// result is empty only if there are no new entries, or none of them matches.
     pub fn take(&mut self, max: usize) -> Vec<Row> {
         let entries = self.follower.take(max);
+        self.rows(entries)
+    }
+
+    /// The rows of those `entries` that match the filter.
+    pub(crate) fn rows(&mut self, entries: Vec<Entry>) -> Vec<Row> {
         self.refresh(&entries);
         entries.into_iter().filter_map(|entry| self.row(entry)).collect()
     }
@@ -75,7 +99,7 @@ impl Watcher {
                 } else {
                     let protocol = Protocol::recognise(&connection.handshake);
                     let previous = connection.opened_at;
-                    let watched = WatchedConnection { connection, protocol, previous };
+                    let watched = WatchedConnection { connection, protocol, previous, reserved: [0; 2] };
                     self.connections.insert(id, watched);
                 }
             }
@@ -130,7 +154,8 @@ fn row_of_frame(
     let decoded: LazyCell<Decoded, _> = LazyCell::new(|| meaning(protocol, frame));
     // Latencies need all requests, even if they do not match the filter.
     let latency = latencies.observe(frame, Some(&decoded));
-    let candidate = Candidate { connection: &watched.connection, frame, decoded: &decoded };
+    let filtered = watched.filtered(frame);
+    let candidate = Candidate { connection: &watched.connection, frame: &filtered, decoded: &decoded };
     if !is_wanted || !query.matches(&candidate) {
         return None;
     }

@@ -35,14 +35,14 @@ pub(in crate::format) struct HarMessage<'m> {
     #[serde(deserialize_with = "number", serialize_with = "whole")]
     opcode: Option<f64>,
     data: Option<Cow<'m, str>>,
-    #[serde(rename = "_fin", deserialize_with = "optional")]
+    #[serde(rename = "_fin", deserialize_with = "optional", skip_serializing_if = "Option::is_none")]
     fin: Option<bool>,
-    #[serde(rename = "_masked", skip_deserializing)]
-    masked: bool,
-    #[serde(rename = "_compressed", skip_deserializing)]
-    compressed: bool,
-    #[serde(rename = "_wireLength", skip_deserializing)]
-    wire_length: u64,
+    #[serde(rename = "_masked", skip_deserializing, skip_serializing_if = "Option::is_none")]
+    masked: Option<bool>,
+    #[serde(rename = "_compressed", skip_deserializing, skip_serializing_if = "Option::is_none")]
+    compressed: Option<bool>,
+    #[serde(rename = "_wireLength", skip_deserializing, skip_serializing_if = "Option::is_none")]
+    wire_length: Option<u64>,
     #[serde(rename = "_frame", deserialize_with = "optional")]
     details: Option<FrameJsonDetails<'m>>,
 }
@@ -63,15 +63,16 @@ impl<'m> HarMessage<'m> {
                 text
             }
         };
+        let has_header = frame.has_header();
         Self {
             direction: if frame.from == Side::Client { "send" } else { "receive" }.into(),
             time: Some(frame.at.seconds()),
             opcode: Some(opcode.into()),
             data: Some(data),
-            fin: Some(frame.fin),
-            masked: frame.mask.is_some(),
-            compressed,
-            wire_length: message.wire_bytes,
+            fin: has_header.then_some(frame.fin),
+            masked: has_header.then_some(frame.mask.is_some()),
+            compressed: has_header.then_some(compressed),
+            wire_length: has_header.then_some(message.wire_bytes),
             details: Some(details),
         }
     }
@@ -115,6 +116,10 @@ impl<'m> HarMessage<'m> {
         let bits = bits.ok_or_else(|| format!("expected an opcode of at most 15, found {opcode}"))?;
         let mut details = self.details.unwrap_or_default();
         details.fin = details.fin.or(self.fin);
+        // Only Wingbeat numbers frames, and no other program stores their headers.
+        if details.number.is_none() {
+            details.header = Some(false);
+        }
         let is_fin = details.fin.unwrap_or(true);
         let message = match Opcode::from_bits(bits) {
             Some(Opcode::Text) if is_fin => Some(MessageKind::Text),
@@ -128,6 +133,7 @@ impl<'m> HarMessage<'m> {
         // The `_frame` of another program may use our names for other values.
         let mut plain = FrameJsonDetails::default();
         plain.fin = details.fin;
+        plain.header = Some(false);
         let frame = details.frame(number, outline()).or_else(|_| plain.frame(number, outline()))?;
         Ok(Entry::Frame(Box::new(frame)))
     }

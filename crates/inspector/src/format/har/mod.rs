@@ -7,7 +7,7 @@
 //!
 //! | field | content |
 //! |---|---|
-//! | `_webSocketMessages[]._fin` `._masked` `._compressed` `._wireLength` | its last frame, and its size on the wire |
+//! | `_webSocketMessages[]._fin` `._masked` `._compressed` `._wireLength` | its last frame, and its size on the wire, if they were recorded |
 //! | `_webSocketMessages[]._frame` | all other data of this frame, as in [`ndjson`](super::ndjson) |
 //! | `_webSocketFrames[]` | control frames, fragments and violations of the protocol, each as a line of `ndjson` |
 //! | `_webSocketClose` | `code`, `reason`, `by`, `clean` and `time` of the end |
@@ -19,7 +19,7 @@
 //!
 //! Files from other programs may lack these fields. In them, a message with an opcode from 8 to 10 is a control frame,
 //! one with opcode -1 or type `error` is a violation of the protocol, numbers may be texts, times may be in any order,
-//! `https://` means `wss://`, and an entry without messages is only a handshake. The masking keys are then unknown.
+//! `https://` means `wss://`, and an entry without messages is only a handshake. The frame headers are then unknown.
 //! Entries that are not WebSockets are ignored.
 //!
 //! Playwright can write the messages into another file, one a line, and name it in `response.content._file`. This

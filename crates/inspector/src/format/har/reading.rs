@@ -12,7 +12,7 @@ use crate::{
     format::{
         ReadError, Recording,
         connection::{EndJson, NumberedConnection},
-        date, ndjson,
+        date, headers, ndjson,
         objects::{JsonScanError, LocatedJson, Objects, leniently},
     },
     record::{Entry, Handshake, Timestamp},
@@ -152,16 +152,11 @@ pub(in crate::format) fn entries(websockets: Vec<HarEntry>) -> Result<Vec<Entry>
         };
         let own_entries =
             websocket.entries(id).map_err(|what| ReadError::Har(format!("WebSocket {}: {what}", index + 1)))?;
-        // As the sort key of an entry, use the latest time that its connection has had up to that entry. The entries of
-        // one connection then keep their order even if their times go backwards.
-        let mut latest = Timestamp::default();
-        for entry in own_entries {
-            latest = latest.max(entry.at());
-            entries.push((latest, entry));
-        }
+        entries.extend(own_entries);
     }
-    entries.sort_by_key(|(at, _)| *at);
-    Ok(entries.into_iter().map(|(_, entry)| entry).collect())
+    let mut entries = Entry::sorted_by_time(entries);
+    headers::mark_missing(&mut entries);
+    Ok(entries)
 }
 
 impl HarEntry {

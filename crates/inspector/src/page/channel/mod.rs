@@ -1,6 +1,10 @@
 //! The channel of one inspector page: answers its requests, and sends new rows when there are any.
 //! `src/ui/protocol.d.ts` describes the answers.
 
+mod files;
+#[cfg(test)]
+mod tests;
+
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +16,7 @@ use wingbeat_channels::{
     Channel, Context, Joined, Level, Outcome, Payload, Refusal, Reply, SocketRef, Topic, TopicCount,
 };
 
+use self::files::FileTransfers;
 use super::request::InspectorRequest;
 use super::request_handler::{PageError, RequestHandler};
 use super::socket::InspectorSocket;
@@ -31,6 +36,7 @@ const MAX_ROWS: usize = 1_000;
 /// delay the worker's other connections.
 pub(super) struct InspectorChannel<A> {
     handler: Arc<parking_lot::Mutex<RequestHandler>>,
+    files: Arc<parking_lot::Mutex<FileTransfers>>,
     watching: Arc<Mutex<Watcher>>,
     /// Dropping this sender ends the pending request for rows, which is needed when the filter changes.
     replaced: Option<oneshot::Sender<()>>,
@@ -51,6 +57,7 @@ impl<A: Send + Sync + 'static> Channel for InspectorChannel<A> {
         let welcome = welcome(&context);
         let watching = Watcher::new(&context.recorder, Query::default(), None);
         let channel = Self {
+            files: Arc::new(parking_lot::Mutex::new(FileTransfers::new(context.recorder.clone()))),
             handler: Arc::new(parking_lot::Mutex::new(RequestHandler::new(context))),
             watching: Arc::new(Mutex::new(watching)),
             replaced: None,
@@ -65,6 +72,8 @@ impl<A: Send + Sync + 'static> Channel for InspectorChannel<A> {
                 self.reply_with_rows(max.min(MAX_ROWS), cx.socket_ref());
                 return Outcome::NoReply;
             }
+            InspectorRequest::Export(request) => return self.transfer(cx, move |files| files.export(&request)),
+            InspectorRequest::Import(piece) => return self.transfer(cx, move |files| files.import(piece)),
             InspectorRequest::Watch { query, connection } => match Query::parse(&query) {
                 Ok(query) => {
                     let watcher = Watcher::new(&cx.socket().context.recorder, query, connection);
@@ -84,8 +93,7 @@ impl<A: Send + Sync + 'static> Channel for InspectorChannel<A> {
                 }
                 let node_data = NodeData::of(&request, cx).await;
                 let handler = self.handler.clone();
-                let answer = tokio::task::spawn_blocking(move || handler.lock().answer(request));
-                let answer = answer.await.unwrap_or_else(|_| Err(PageError::new("the inspector failed; see its log")));
+                let answer = on_blocking_thread(move || handler.lock().answer(request)).await;
                 answer.map(|answer| node_data.add_to(answer))
             }
         };
@@ -156,6 +164,27 @@ impl<A: Send + Sync + 'static> InspectorChannel<A> {
         });
     }
 
+    /// Works on a file in a task, and replies from there. A large file can take longer than the page waits for its
+    /// other requests, so they must not queue behind it.
+    fn transfer(
+        &self,
+        cx: &mut Cx<A>,
+        work: impl FnOnce(&mut FileTransfers) -> Result<Value, PageError> + Send + 'static,
+    ) -> Outcome {
+        let files = self.files.clone();
+        let asker = cx.socket_ref();
+        tokio::spawn(async move {
+            let reply = match on_blocking_thread(move || work(&mut files.lock())).await {
+                Ok(answer) => Reply::ok(answer),
+                Err(failure) => Reply::error(json!({ "message": failure.to_string() })),
+            };
+            if let Err(error) = asker.reply(reply) {
+                tracing::debug!(%error, "cannot reply to the page's export or import");
+            }
+        });
+        Outcome::NoReply
+    }
+
     /// Ends a client's channel, or all its connections.
     fn kick(&self, connection: u64, topic: Option<&str>, cx: &Cx<A>) -> Result<Value, PageError> {
         let context = &cx.socket().context;
@@ -173,6 +202,13 @@ impl<A: Send + Sync + 'static> InspectorChannel<A> {
         };
         done.map(|()| json!({})).map_err(PageError::new)
     }
+}
+
+async fn on_blocking_thread(
+    work: impl FnOnce() -> Result<Value, PageError> + Send + 'static,
+) -> Result<Value, PageError> {
+    let answer = tokio::task::spawn_blocking(work).await;
+    answer.unwrap_or_else(|_| Err(PageError::new("the inspector failed; see its log")))
 }
 
 async fn rows(mut watcher: OwnedMutexGuard<Watcher>, max: usize) -> Value {
