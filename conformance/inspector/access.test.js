@@ -78,6 +78,56 @@ for (const [size, viewport] of Object.entries({ wide: WIDE, narrow: NARROW })) {
   }
 }
 
+test("touch_targets_on_a_phone_have_at_least_44_pixels", async () => {
+  const { onlooker, page } = await Onlooker.arrive(browser, "", { viewport: NARROW, hasTouch: true, isMobile: true });
+  await onlooker.counts("25 lines");
+  // A phone has no button for the shortcuts.
+  for (const [state, reach] of Object.entries(STATES).filter(([state]) => state !== "keys")) {
+    await reach(page);
+    const targets = page.locator("button, select, input, summary, [role=option], #lines .line");
+    const small = await targets.evaluateAll((targets) =>
+      targets.flatMap((target) => {
+        const { width, height } = (target.closest("label") ?? target).getBoundingClientRect();
+        const isTarget = width > 0 && getComputedStyle(target).pointerEvents !== "none";
+        return isTarget && Math.min(width, height) < 44 ? [`${width} × ${height}: ${target.outerHTML}`] : [];
+      }),
+    );
+    assert.deepEqual(small, [], state);
+    assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= 360), state);
+  }
+});
+
+for (const [size, viewport] of Object.entries({ wide: WIDE, narrow: NARROW })) {
+  test(`the_focus_never_falls_to_the_body_${size}`, async () => {
+    const { onlooker, server, page } = await Onlooker.arrive(browser, "?connection=1&open=1.2", { viewport });
+    const press = (/** @type {string} */ name) => page.getByRole("button", { name, exact: true }).press("Enter");
+    await press("1.1");
+    await page.getByRole("heading", { name: "socket 1, frame 1" }).waitFor();
+    await onlooker.focuses("#detail-title");
+    await page.keyboard.press("Escape");
+    await press("All sockets");
+    await onlooker.focuses("#grid");
+    if (viewport === NARROW) {
+      await press("Sockets");
+      await page.getByRole("option", { name: "3 /graphql" }).click();
+      await onlooker.focuses("#grid");
+    }
+    await page.getByRole("tab", { name: "Topics" }).click();
+    await press("chat:global");
+    await press("Socket 2");
+    await onlooker.focuses("#grid");
+    await page.getByRole("tab", { name: "Rates" }).click();
+    const numbers = await page.getByText("The same as numbers").elementHandle();
+    await page.getByText("The same as numbers").focus();
+    await page.waitForFunction((numbers) => !numbers?.isConnected, numbers);
+    await onlooker.focuses("#rates-numbers");
+    server.held = [{ connection: 1, id: 1, from: "client", text: "a" }];
+    await page.getByRole("tab", { name: "Faults" }).click();
+    await press("Drop");
+    await onlooker.focuses("#panel-faults");
+  });
+}
+
 test("cl_in2_the_whole_path_by_keyboard_alone", async () => {
   const { onlooker, page } = await Onlooker.arrive(browser);
   await onlooker.counts("25 lines");

@@ -82,6 +82,11 @@ export class Onlooker {
     });
   }
 
+  /** Waits until the element that matches `selector` has the focus. @param {string} selector */
+  async focuses(selector) {
+    await this.page.locator(`${selector}:focus`).waitFor();
+  }
+
   /** @param {string} name */
   async screenshot(name) {
     await this.page.screenshot({ path: `${SCREENSHOTS}/${name}.png` });

@@ -30,7 +30,7 @@ try {
     "dark",
     async ({ page, lines }) => {
       await lines("3 frames").first().click();
-      await page.getByRole("heading", { name: /^Message in 3 frames/ }).waitFor();
+      await page.getByRole("heading", { name: /^Text in 3 frames/ }).waitFor();
       await page.getByRole("tab", { name: "Hex" }).click();
       await page.getByRole("button", { name: /^Masking-key/ }).focus();
     },

@@ -108,6 +108,7 @@ export class RecordingBuilder {
       at: now,
       since_open: now - BEGAN - connection,
       since_previous: now - at,
+      has_header: true,
       first_byte: 0x80 | (OPCODES[kind] ?? 3),
       ...mask,
       wire_bytes: message + (from === "client" ? 6 : 2) + (message > 125 ? 2 : 0),
@@ -138,6 +139,7 @@ export class RecordingBuilder {
       at,
       since_open: at - BEGAN - connection,
       since_previous: 0,
+      has_header: false,
       first_byte: 0,
       wire_bytes: 0,
       message_bytes: 0,
@@ -209,7 +211,8 @@ export function recording() {
     .frame(2, "client", "text", '["9","9","chat:gl', { first_byte: 0x01, fragments: 0 })
     .frame(2, "client", "continuation", 'obal","broadcast",', { first_byte: 0x00, fragments: 0 })
     .frame(2, "client", "ping", "", {})
-    .frame(2, "client", "continuation", '["9","9","chat:global","broadcast",{"message":"It is."}]', {
+    .frame(2, "client", "text", '["9","9","chat:global","broadcast",{"message":"It is."}]', {
+      first_byte: 0x80,
       fragments: 3,
       first: 2,
       wire_bytes: 74,

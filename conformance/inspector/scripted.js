@@ -168,7 +168,7 @@ export class SimulatedServer {
               members: [1, 2],
               messages: 14,
               perSecond: 2.5,
-              presences: [{ key: "7", metas: [{ name: "Ada", phx_ref: "F3" }] }],
+              presences: [{ key: "7", metas: '[{"name":"Ada","phx_ref":"F3"}]' }],
             },
             { topic: "chat:kitchen", members: [1], messages: 1, perSecond: 0 },
           ],

@@ -6,6 +6,7 @@ import { stateOf } from "./connection.js";
 import { Detail } from "./detail.js";
 import { element, find } from "./element.js";
 import { Faults } from "./faults.js";
+import { keepFocus } from "./focus.js";
 import { Frames } from "./frames.js";
 import { Held } from "./held.js";
 import { listen } from "./keys.js";
@@ -96,7 +97,9 @@ const recording = new Recording({
 
 const polls = {
   sockets: new Poll(async () => {
-    sockets.update(await ask("connections"));
+    const connections = await ask("connections");
+    sockets.update(connections);
+    find("http-clients").hidden = !connections.hasHttpClients;
     showChosen();
   }),
   held: new Poll(async () => {
@@ -277,4 +280,5 @@ listen([
 addEventListener("hashchange", () => {
   if (location.hash.includes("token=")) location.reload();
 });
+keepFocus(["#side.open #sockets", "#detail-title", "#grid", ".panel"]);
 connect(findToken());

@@ -1,6 +1,6 @@
 // The texts of a line in the list of frames, for each column. The names of the columns are also classes in `app.css`.
 
-import { clock, count, counted, duration, offset } from "./figures.js";
+import { clock, count, counted, duration, hasDate, offset } from "./figures.js";
 
 /** @typedef {import("./address.js").Time} Time */
 /** @typedef {import("./lines.js").Line} Line */
@@ -42,19 +42,20 @@ export function cells(line, time, raw) {
   const isMessage = line.place === "message" || (!raw && line.place === "last");
   const isFrame = line.number !== undefined;
   const wire = raw && line.place === "last" ? line.ownBytes : line.wire_bytes;
+  const since = time === "previous" ? line.since_previous : line.since_open;
   return {
     connection: `${line.connection}`,
     from: line.from ? ARROWS[line.from] : "",
-    time: time === "clock" ? clock(line.at) : offset(time === "open" ? line.since_open : line.since_previous),
-    kind: isMessage ? (line.messageKind ?? line.kind) : line.kind,
-    bits: !isFrame
+    time: time === "clock" && hasDate(line.at) ? clock(line.at) : offset(since),
+    kind: raw && line.place === "last" ? "continuation" : line.kind,
+    bits: !line.has_header
       ? ""
       : isMessage
         ? frames(line)
         : flags(line)
             .map(([letter]) => letter)
             .join(""),
-    wire: isFrame && wire !== undefined ? count(wire) : "",
+    wire: line.has_header && wire !== undefined ? count(wire) : "",
     length: isFrame ? length(line, raw) : "",
     latency: line.latency === undefined ? "" : duration(line.latency),
     tag: line.violation ? "violation" : (line.origin ?? ""),
@@ -72,7 +73,7 @@ export function spoken(line, raw) {
   const bits = flags(line).flatMap(([letter, name]) => (letter === "·" ? [] : [name]));
   return {
     fromAloud: line.from ? `from the ${line.from}` : "",
-    bitsAloud: line.number === undefined ? "" : isMessage ? frames(line) : bits.join(", ") || "none",
+    bitsAloud: !line.has_header ? "" : isMessage ? frames(line) : bits.join(", ") || "none",
   };
 }
 

@@ -18,17 +18,20 @@ import { bytes, counted, duration, moment } from "./figures.js";
  * @property {() => void} send
  */
 
+const NOT_RECORDED = "not recorded";
+
 /**
- * Whether the server refused the handshake. Over HTTP/2, it accepts with a 2xx status (RFC 8441).
+ * Whether the server refused the handshake. Over HTTP/2, it accepts with a 2xx status (RFC 8441). The status is 0
+ * if a file does not have the response.
  * @param {Connection} connection
  */
 const isRefused = ({ status, version }) =>
-  status !== 101 && !(version.startsWith("HTTP/2") && status >= 200 && status < 300);
+  status !== 0 && status !== 101 && !(version.startsWith("HTTP/2") && status >= 200 && status < 300);
 
 /** The connection's state in one word. @param {Connection} connection */
 export function stateOf(connection) {
   if (isRefused(connection)) return "refused";
-  return connection.isOpen ? "open" : connection.end && !connection.end.isClean ? "lost" : "closed";
+  return connection.isOpen ? "open" : connection.end?.isClean === false ? "lost" : "closed";
 }
 
 /**
@@ -62,11 +65,12 @@ const section = (title, ...content) => element("section", element("h3", title), 
 
 /** @param {End} end */
 function describeEnd({ at, by, code, name, reason, isClean, cause }) {
+  const clean = isClean ? "yes, both sides have sent a Close" : "no, not both sides have sent a Close";
   return definitions([
-    ["Code", `${code} ${name.trim()}`],
-    ["Reason", reason || "none given"],
-    ["First to close", by ? `the ${by}` : "nobody: the connection was lost"],
-    ["Clean", isClean ? "yes, both sides have sent a Close" : "no, not both sides have sent a Close"],
+    ["Code", code === null ? NOT_RECORDED : `${code} ${name.trim()}`],
+    ["Reason", reason || (isClean === null ? NOT_RECORDED : "none given")],
+    ["First to close", by ? `the ${by}` : isClean === false ? "nobody: the connection was lost" : NOT_RECORDED],
+    ["Clean", isClean === null ? NOT_RECORDED : clean],
     .../** @type {[string, string][]} */ (cause ? [["Cause", cause]] : []),
     ["When", moment(at)],
   ]);
@@ -77,7 +81,10 @@ function facts(connection) {
   const { client, node, socketId, userAgent, subprotocol, extensions, version, rtt, queueBytes, forgotten, openedAt } =
     connection;
   const said = (/** @type {Tally} */ { frames, messages, wireBytes }) =>
-    `${counted(messages, "message")}, ${counted(frames, "frame")}, ${counted(wireBytes, "byte")}`;
+    connection.lacksHeaders
+      ? `${counted(messages, "message")}, ${counted(wireBytes, "byte")} of payload`
+      : `${counted(messages, "message")}, ${counted(frames, "frame")}, ${counted(wireBytes, "byte")}`;
+  const absent = connection.handshake?.response.length === 0 ? NOT_RECORDED : "none";
   /** @type {[string, string | null | undefined][]} */
   const entries = [
     ["Client", client],
@@ -85,8 +92,8 @@ function facts(connection) {
     ["Socket id", socketId],
     ["User agent", userAgent],
     ["Over", version],
-    ["Subprotocol", subprotocol ?? "none"],
-    ["Extensions", extensions ?? "none"],
+    ["Subprotocol", subprotocol ?? absent],
+    ["Extensions", extensions ?? absent],
     ["Opened", moment(openedAt)],
     ["↑ Client", said(connection.fromClient)],
     ["↓ Server", said(connection.fromServer)],
@@ -123,7 +130,7 @@ function describeHandshake({ method, url, version, request, status, response, bo
   return [
     ...faults.map((fault) => element("p", { class: "error" }, fault)),
     head(`${method} ${url} ${version}`, request),
-    head(`${version} ${status}`, response),
+    head(status === 0 ? "No response was recorded." : `${version} ${status}`, response),
     ...(body === "" ? [] : [element("pre", { tabindex: 0, class: "code" }, body)]),
   ];
 }

@@ -54,8 +54,15 @@ export function clock(seconds) {
   return `${time}.${padded(date.getMilliseconds(), 3)}`;
 }
 
+/**
+ * Whether a time is a real date. Some files have no times, or count them from the start of the browser.
+ * @param {number} seconds since 1970
+ */
+export const hasDate = (seconds) => seconds >= Date.UTC(2000) / 1000;
+
 /** The local date and time: `2026-12-17 18:35:04.123`. @param {number} seconds since 1970 */
 export function moment(seconds) {
+  if (!hasDate(seconds)) return "not recorded";
   const date = new Date(seconds * 1000);
   const day = [date.getFullYear(), date.getMonth() + 1, date.getDate()].map((part) => padded(part)).join("-");
   return `${day} ${clock(seconds)}`;

@@ -18,11 +18,12 @@ import { payload } from "./payload.js";
  * if that is not allowed
  */
 
+const NO_HEADER = "The recording has this message, but not its frame header. Browsers don't save headers.";
+
 /** The title for a frame's details. @param {Row} row */
 export function titleOf({ number, kind, from, connection, fragments }) {
-  const what =
-    fragments > 1 ? `Message in ${counted(fragments, "frame")}` : `${kind[0]?.toUpperCase()}${kind.slice(1)}`;
-  return `${what} from the ${from}: socket ${connection}, frame ${number}`;
+  const parts = fragments > 1 ? ` in ${counted(fragments, "frame")}` : "";
+  return `${kind[0]?.toUpperCase()}${kind.slice(1)}${parts} from the ${from}: socket ${connection}, frame ${number}`;
 }
 
 /**
@@ -31,10 +32,13 @@ export function titleOf({ number, kind, from, connection, fragments }) {
  * @returns {HTMLElement[]}
  */
 export function describeFrame(opened, handlers) {
-  const { row, header, frames } = opened;
+  const { row, header } = opened;
+  // The other side can send messages between the fragments.
+  const isOwn = (/** @type {Row} */ frame) => frame.from === row.from || (frame.first_byte & 8) !== 0;
+  const frames = opened.frames.filter((frame) => isOwn(frame) && (frame.number ?? 0) <= (row.number ?? 0));
   const wrong = row.violation ? [element("p", { class: "error" }, row.violation)] : [];
   const about = [
-    section("Header", new Header(header).element),
+    section("Header", row.has_header ? new Header(header).element : element("p", { class: "hint" }, NO_HEADER)),
     ...(frames.length > 1 ? [section("Frames of the message", fragments(frames, row, handlers))] : []),
     section("Meaning", meaning(opened, handlers)),
   ];
@@ -71,8 +75,9 @@ function meaning({ row, decoded, answers, answeredBy }, handlers) {
 }
 
 /** @param {Row} row */
-function size({ wire_bytes: wire, message_bytes: message, first_byte: byte }) {
-  const ratio = byte & 0x40 && wire > 0 ? `, compressed to ${Math.round((wire / message) * 100)} %` : "";
+function size({ wire_bytes: wire, message_bytes: message, first_byte: byte, has_header: hasHeader }) {
+  if (!hasHeader) return counted(message, "byte");
+  const ratio = byte & 0x40 && message > 0 ? `, compressed to ${Math.round((wire / message) * 100)} %` : "";
   return `${counted(message, "byte")}, ${count(wire)} on the wire${ratio}`;
 }
 
@@ -97,8 +102,9 @@ function fragments(frames, shown, handlers) {
     element("th", { scope: "col" }, name),
   );
   // The row of the last frame has the size of the whole message, so subtract the earlier fragments to get its own size.
-  const last = frames.at(-1);
-  const data = frames.slice(0, -1).filter(({ first_byte: byte }) => (byte & 8) === 0);
+  // That needs all of them, but the oldest may be forgotten, and the server lists only a limited number.
+  const data = frames.filter(({ first_byte: byte, number }) => (byte & 8) === 0 && number !== shown.number);
+  const lastBytes = (/** @type {number} */ bytes) => (data.length + 1 === shown.fragments ? count(bytes) : "");
   const before = data.reduce((all, { wire_bytes: bytes }) => all + bytes, 0);
   const lines = frames.map((row, index) => {
     const open = () => handlers.opened(row.connection, row.number ?? 0);
@@ -108,9 +114,9 @@ function fragments(frames, shown, handlers) {
       : element("button", { type: "button", class: "link", click: open }, `${row.number}`);
     const cells = [
       name,
-      row.kind,
+      (row.first_byte & 0x0f) === 0 ? "continuation" : row.kind,
       row.first_byte & 0x80 ? "1" : "0",
-      count(row === last ? row.wire_bytes - before : row.wire_bytes),
+      isShown ? lastBytes(row.wire_bytes - before) : count(row.wire_bytes),
       index === 0 ? "" : offset(row.at - (frames[index - 1]?.at ?? 0)),
     ];
     return element("tr", ...cells.map((cell) => element("td", cell)));

@@ -2,7 +2,7 @@
 // bytes are highlighted.
 
 import { bytesOf, drawing, headerBytes } from "./drawing.js";
-import { element } from "./element.js";
+import { definitions, element } from "./element.js";
 import { counted } from "./figures.js";
 import { digits } from "./hex.js";
 
@@ -29,7 +29,11 @@ export class Header {
     this.#fields = fields;
     const bytes = [...headerBytes(fields)].map((byte) => element("span", digits(byte)));
     this.#bytes.append(element("span", { class: "hint" }, `${counted(bytes.length, "byte")}:`), ...bytes);
-    this.element.append(this.#drawing, this.#bytes, this.#about);
+    const list = definitions(
+      fields.map(({ name, value, meaning, section }) => [name, `${value}: ${meaning} (${section})`]),
+    );
+    list.className = "header-fields";
+    this.element.append(this.#drawing, this.#bytes, this.#about, list);
     new ResizeObserver(() => this.#fit()).observe(this.element);
     this.#draw(COLUMNS);
     this.#light(null);

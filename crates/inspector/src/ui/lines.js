@@ -13,9 +13,8 @@
 
 /**
  * A line of the list: a row from the server, with its `place` in a fragmented message. `order` increases with each
- * line. The last frame of a message also has, if known, its own size on the wire (`ownBytes`) and the kind of the
- * message (`messageKind`).
- * @typedef {Row & {place: Place, order: number, ownBytes?: number, messageKind?: string}} Line
+ * line. The last frame of a message also has, if known, its own size on the wire (`ownBytes`).
+ * @typedef {Row & {place: Place, order: number, ownBytes?: number}} Line
  */
 
 /** The maximum number of stored lines. Above it, the oldest ones are removed until 90 % are left. */
@@ -98,12 +97,16 @@ export class Lines {
     }
     const isLast = (row.first_byte & 0x80) !== 0;
     const isContinuation = (row.first_byte & 0x0f) === 0;
+    // A filter can hide the end of a message, so the unfinished one may be an earlier message.
+    const continues = isContinuation && (row.fragments === 0 || row.first <= (unfinished?.message.number ?? 0));
+    if (!continues) this.#unfinished.delete(key);
     if (isLast && !isContinuation) return this.#push(row, "whole");
-    const above = unfinished ?? { message: this.#push(row, "message"), frames: 0 };
+    const begun = this.#unfinished.get(key);
+    const above = begun ?? { message: this.#push(row, "message"), frames: 0 };
     const { message } = above;
     if (!isLast) {
       this.#unfinished.set(key, above);
-      if (unfinished) {
+      if (begun) {
         message.wire_bytes += row.wire_bytes;
         message.message_bytes += row.message_bytes;
       }
@@ -113,11 +116,10 @@ export class Lines {
     this.#unfinished.delete(key);
     const last = this.#push(row, "last");
     if (row.fragments === above.frames + 1) last.ownBytes = row.wire_bytes - message.wire_bytes;
-    if (unfinished) last.messageKind = message.kind;
     // Copy the last frame's row, which describes the whole message, into the line above the fragments. That line keeps
-    // the kind and the times of the first frame.
-    const { kind, at, since_open, since_previous } = message;
-    if (row.fragments > 0) Object.assign(message, row, { kind, at, since_open, since_previous });
+    // the times of the first frame.
+    const { at, since_open, since_previous } = message;
+    if (row.fragments > 0) Object.assign(message, row, { at, since_open, since_previous });
     return last;
   }
 

@@ -8,6 +8,9 @@ import { Socket } from "/wingbeat.js";
 /** The path of the inspector's socket, which the server mounts beside this module. */
 const SOCKET = new URL("socket", import.meta.url).pathname;
 
+/** How long the server may work on an export or an import. A file can have hundreds of megabytes. */
+const FILE_TIMEOUT_MS = 600_000;
+
 /**
  * The server rejected a request. The message is meant for the user. `at` is the position of the character that caused
  * the error, if there is one.
@@ -58,8 +61,21 @@ export class Link {
    * @returns {Promise<any>}
    */
   async ask(event, payload = {}) {
+    if (event !== "export" && event !== "import") return this.#push(event, payload);
+    if (!this.#socket.isConnected()) throw new Error("There is no connection to the inspector.");
+    // Don't wait for the long timeout if the reply can no longer come.
+    let listener = "";
+    const lost = new Promise((_, reject) => {
+      listener = this.#socket.onClose(() => reject(new Error("The connection to the inspector was lost.")));
+    });
+    const reply = this.#push(event, payload, FILE_TIMEOUT_MS);
+    return Promise.race([reply, lost]).finally(() => this.#socket.off([listener]));
+  }
+
+  /** @param {string} event @param {object} payload @param {number} [timeoutMs] */
+  async #push(event, payload, timeoutMs) {
     try {
-      return await this.#channel.push(event, payload).answer();
+      return await this.#channel.push(event, payload, timeoutMs).answer();
     } catch (answer) {
       const { status, response } = /** @type {{status: string, response: any}} */ (answer);
       if (status === "error" && typeof response?.message === "string")

@@ -44,6 +44,8 @@ export interface Connection {
   topics: string[];
   fromClient: Tally;
   fromServer: Tally;
+  /** Whether it comes from a file without frame headers. Its tallies then have only messages and their payloads. */
+  lacksHeaders?: boolean;
   forgotten: number;
   queueBytes?: number | null;
   rtt?: number | null;
@@ -55,10 +57,12 @@ export interface Connection {
 export interface End {
   at: number;
   by?: Side | null;
-  code: number;
+  /** `null` if a file does not have it. */
+  code: number | null;
   name: string;
   reason: string;
-  isClean: boolean;
+  /** `null` if a file does not tell who sent a Close. */
+  isClean: boolean | null;
   cause?: string | null;
 }
 
@@ -76,8 +80,20 @@ export interface Handshake {
 export interface Connections {
   connections: Connection[];
   unrecorded: number;
+  /** Whether a client has used long polling or server-sent events, which are not recorded. */
+  hasHttpClients: boolean;
   bytes: number;
   maxBytes: number;
+}
+
+/** The reply to the last piece of an import. */
+export interface Imported {
+  connections: number;
+  /** How much of the file the recorder did not keep because of its limits. */
+  missingConnections: number;
+  missingFrames: number;
+  /** The line in which the file ends too early. */
+  cutInLine: number | null;
 }
 
 /** A row of the list of frames. Defined in `view/row.rs`. */
@@ -89,6 +105,8 @@ export interface Row {
   at: number;
   since_open: number;
   since_previous: number;
+  /** If `false`, the bits, the masking key and the size on the wire are unknown. */
+  has_header: boolean;
   first_byte: number;
   mask?: string;
   wire_bytes: number;
@@ -170,7 +188,8 @@ export interface Topic {
   perSecond: number;
   /** Members on all nodes of a server. */
   everywhere?: number;
-  presences?: { key: string; metas: unknown[] }[] | null;
+  /** `metas` is a list in JSON. */
+  presences?: { key: string; metas: string }[] | null;
 }
 
 export interface Second {
@@ -186,7 +205,7 @@ export interface Statistics {
     p95?: number | null;
     p99?: number | null;
     max?: number | null;
-    unanswered: { connection: number; number: number; request: string; age: number }[];
+    unanswered: { connection: number; number: number; request: string; age: number | null }[];
   };
   kinds: Record<string, number>;
   compression: { wire: number; message: number };

@@ -27,22 +27,21 @@ export function showRates({ seconds: known, latency, kinds, compression }, now, 
   const numbers = element(
     "details",
     { open: table?.open ?? false },
-    element("summary", "The same as numbers"),
+    element("summary", { id: "rates-numbers" }, "The same as numbers"),
     secondsTable(seconds),
   );
   const saved =
     compression.message > compression.wire
       ? `, ${Math.round((1 - compression.wire / compression.message) * 100)} % saved`
       : "";
+  const compressed = `${bytes(compression.message)} to ${bytes(compression.wire)}${saved}`;
   const facts = definitions([
     ...Object.entries(kinds)
       .filter(([, number]) => number > 0)
       .map(([kind, number]) => /** @type {[string, string]} */ ([kind, count(number)])),
-    [
-      "Compressed",
-      compression.message > 0 ? `${bytes(compression.message)} to ${bytes(compression.wire)}${saved}` : "nothing",
-    ],
+    ["Compressed", compression.message > 0 ? compressed : "nothing recorded"],
   ]);
+  const focused = document.activeElement?.id;
   find("rates").replaceChildren(
     element("div", { class: "charts" }, frames, wire),
     numbers,
@@ -53,6 +52,7 @@ export function showRates({ seconds: known, latency, kinds, compression }, now, 
       element("section", element("h3", "Traffic"), facts),
     ),
   );
+  if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
 }
 
 /**
@@ -142,10 +142,15 @@ function unanswered(requests, opened) {
         "li",
         element(
           "button",
-          { type: "button", class: "link", click: () => opened(connection, number) },
+          {
+            type: "button",
+            class: "link",
+            id: `unanswered-${connection}-${number}`,
+            click: () => opened(connection, number),
+          },
           `Frame ${number} of socket ${connection}`,
         ),
-        `, request ${request}, since ${duration(age)}`,
+        `, request ${request}${age === null ? "" : `, since ${duration(age)}`}`,
       ),
     );
   return [element("h3", `${count(requests.length)} not answered`), element("ul", ...items)];

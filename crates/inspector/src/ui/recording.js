@@ -7,23 +7,47 @@ import { counted } from "./figures.js";
 /** How long the exported data stays available for the browser's download. */
 const DOWNLOAD_MS = 60_000;
 
+/** The size of the pieces in which a file is uploaded. */
+const PIECE_BYTES = 1 << 20;
+
 /**
- * Reads a file as text in the encoding of its byte order mark. `Blob.text` would always use UTF-8.
- * @param {File} file
+ * Reads a piece of a file as base64. The server decodes the bytes, so that it reads the same files as the command line.
+ * @param {Blob} piece
  * @returns {Promise<string>}
  */
-const textOf = (file) =>
+const base64Of = (piece) =>
   new Promise((resolve, reject) => {
     const reader = new FileReader();
-    reader.onload = () => resolve(String(reader.result));
-    reader.onerror = () => reject(reader.error);
-    reader.readAsText(file);
+    reader.onload = () => resolve(String(reader.result).split(",")[1] ?? "");
+    reader.onerror = () => reject(new Error(`The browser cannot read the file: ${reader.error?.message}`));
+    reader.readAsDataURL(piece);
   });
+
+/**
+ * Says what was imported, and what is missing.
+ * @param {import("./protocol.js").Imported} imported
+ * @param {string} name of the file
+ */
+function describeImport({ connections, missingConnections, missingFrames, cutInLine }, name) {
+  const sentences = [`${counted(connections, "socket")} read from ${name}.`];
+  if (cutInLine) sentences.push(`The file is incomplete: it ends within the entry in line ${cutInLine}.`);
+  const missing = [
+    ...(missingConnections > 0 ? [counted(missingConnections, "socket")] : []),
+    ...(missingFrames > 0 ? [counted(missingFrames, "frame")] : []),
+  ];
+  if (missing.length > 0) {
+    sentences.push(`${missing.join(" and ")} did not fit within this inspector's limits.`);
+    sentences.push('To see everything, open the file with "wingbeat inspect FILE".');
+  }
+  return sentences.join(" ");
+}
 
 export class Recording {
   /** @type {HTMLDialogElement} */
   #dialog = find("recording");
   #status = find("recording-status");
+  /** The last action. The server keeps only one export and one import for a page, so actions must not overlap. */
+  #acting = Promise.resolve();
   #handlers;
 
   /**
@@ -53,19 +77,25 @@ export class Recording {
     this.#dialog.showModal();
   }
 
-  /** Runs an action and shows its result. @param {() => Promise<string>} act */
-  async #tell(act) {
-    const [words, isWrong] = await act().then(
-      (words) => [words, false],
-      (error) => [error.message, true],
+  /** Runs an action after those before it have ended, and shows its result. @param {() => Promise<string>} act */
+  #tell(act) {
+    this.#acting = this.#acting.then(act).then(
+      (words) => this.#show(words),
+      (error) => this.#show(error.message, true),
     );
-    this.#status.classList.toggle("error", isWrong);
+  }
+
+  /** @param {string} words @param {boolean} [isError] */
+  #show(words, isError = false) {
+    this.#status.classList.toggle("error", isError);
     this.#status.textContent = words;
+    this.#status.scrollIntoView({ block: "nearest" });
   }
 
   /** @param {EventTarget | null} form */
   async #export(form) {
     const format = new FormData(/** @type {HTMLFormElement} */ (form)).get("format");
+    this.#show("Exporting…");
     const parts = [];
     let part;
     do {
@@ -87,10 +117,17 @@ export class Recording {
     const [file] = input.files ?? [];
     if (!file) return "";
     input.value = "";
-    const { connections } = await this.#handlers.ask("import", { text: await textOf(file) });
+    let imported;
+    let before = 0;
+    do {
+      this.#show(`Importing ${file.name}… ${Math.floor((before / (file.size || 1)) * 100)} %`);
+      const piece = file.slice(before, before + PIECE_BYTES);
+      const after = file.size - before - piece.size;
+      imported = await this.#handlers.ask("import", { base64: await base64Of(piece), before, after });
+      before += piece.size;
+    } while (before < file.size);
     this.#handlers.changed();
-    const read = Array.isArray(connections) ? connections.length : connections;
-    return `${counted(read, "socket")} read from ${file.name}.`;
+    return describeImport(imported, file.name);
   }
 
   async #forget() {

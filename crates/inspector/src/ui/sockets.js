@@ -48,7 +48,7 @@ export function describe(connection, now) {
       : state === "refused"
         ? `refused ${status}`
         : end
-          ? `${end.code === 1006 ? "lost" : "closed"} ${end.code}`
+          ? `${end.code === 1006 ? "lost" : "closed"} ${end.code ?? ""}`.trim()
           : "end unknown",
     [socketId, client, userAgent && programOf(userAgent)].filter(Boolean).join(" · "),
     state === "refused" ? "" : [traffic([connection]), ...delays].filter(Boolean).join(" · "),

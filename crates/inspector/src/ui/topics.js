@@ -2,6 +2,7 @@
 
 import { element, find } from "./element.js";
 import { count, counted } from "./figures.js";
+import { readJson } from "./json.js";
 import { tree } from "./tree.js";
 
 /** @typedef {import("./protocol.js").Topic} Topic */
@@ -109,7 +110,7 @@ export class Topics {
       { type: "button", click: () => this.#handlers.filtered(topic) },
       "Show its frames",
     );
-    const present = (presences ?? []).map(({ key, metas }) => tree(metas, key, 3));
+    const present = (presences ?? []).map(({ key, metas }) => tree(readJson(metas), key, 3));
     return [
       element("p", filter),
       element("ul", { class: "members" }, ...links, ...rest),

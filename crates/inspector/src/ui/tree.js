@@ -46,11 +46,14 @@ function more(entries, depth) {
   const shown = entries.slice(0, MAX_ENTRIES).map(([name, value]) => tree(value, name, depth + 1));
   const rest = entries.slice(MAX_ENTRIES);
   if (rest.length === 0) return shown;
-  const button = element(
-    "button",
-    { type: "button", click: () => button.replaceWith(...more(rest, depth)) },
-    `${count(rest.length)} more`,
-  );
+  const showMore = () => {
+    const added = more(rest, depth);
+    button.replaceWith(...added);
+    // Continue at the first new entry, not at the top of the pane.
+    added[0]?.setAttribute("tabindex", "-1");
+    added[0]?.focus();
+  };
+  const button = element("button", { type: "button", click: showMore }, `${count(rest.length)} more`);
   return [...shown, button];
 }
 

@@ -24,7 +24,7 @@ function drawn(rows, raw) {
 
 test("cl_in2_each_column_of_a_session", () => {
   const session = [
-    row({ number: undefined, kind: "open", from: undefined, first_byte: 0, since_open: 0, preview: "GET / → 101" }),
+    row({ number: undefined, kind: "open", from: undefined, has_header: false, since_open: 0, preview: "GET / → 101" }),
     row(),
     row({ from: "server", mask: undefined, first_byte: 0xc1, wire_bytes: 100, message_bytes: 1290, latency: 0.0124 }),
     row({ first_byte: 0xc1, wire_bytes: 31, message_bytes: 6000 }),
@@ -52,6 +52,14 @@ test("cl_in2_in3_frames_of_a_message_have_their_own_bits_and_lengths", () => {
     "1|↑|+1.500000|continuation|F···M|7|1||the last frame of the message",
   ]);
   assert.deepEqual(drawn(fragmented(), false).at(-1), "1|↑|+1.500000|text|3 frames|23|5||Hello");
+});
+
+test("a_message_keeps_its_kind_if_a_filter_leaves_only_its_last_frame", () => {
+  assert.deepEqual(drawn(fragmented().slice(3), false), ["1|↑|+1.500000|text|3 frames|23|5||Hello"]);
+});
+
+test("a_frame_without_a_recorded_header_has_no_bits_and_no_size_on_the_wire", () => {
+  assert.deepEqual(drawn([row({ has_header: false, mask: undefined })], true), ["1|↑|+1.500000|text|||5||Hello"]);
 });
 
 test("cl_in2_letters_and_arrows_have_words", () => {

@@ -30,6 +30,7 @@ test("cl_in17_numbers_are_written_for_people", () => {
   ]);
   assert.deepEqual([offset(1.5), offset(-0.25)], ["+1.500000", "−0.250000"]);
   assert.equal(moment(new Date(2026, 0, 2, 3, 4, 5, 6).getTime() / 1000), "2026-01-02 03:04:05.006");
+  assert.equal(moment(81.5), "not recorded");
   assert.deepEqual([counted(1, "frame"), counted(1200, "frame")], ["1 frame", "1,200 frames"]);
 });
 

@@ -26,7 +26,7 @@ test("cl_in3_among_messages_it_is_one_line_where_it_ends", () => {
   const lines = new Lines();
   lines.add(fragmented());
   assert.deepEqual(shown(lines), ["3 between", "4 last"]);
-  assert.equal(lines.shown[1]?.messageKind, "text");
+  assert.equal(lines.shown[1]?.kind, "text");
 });
 
 test("cl_in3_what_never_ends_is_there_among_frames", () => {
@@ -54,6 +54,14 @@ test("cl_in3_a_filter_may_leave_only_the_last_frame", () => {
   lines.add(fragmented().slice(3));
   assert.deepEqual(shown(lines), ["4 message", "4 last"]);
   assert.equal(lines.shown[1]?.ownBytes, undefined, "nobody knows");
+});
+
+test("a_message_whose_end_a_filter_hides_does_not_join_the_next_one", () => {
+  const lines = new Lines();
+  lines.choose(true, true);
+  lines.add([...fragmented().slice(0, 1), row({ number: 9, first: 8, first_byte: 0x80, fragments: 2 })]);
+  assert.deepEqual(shown(lines), ["1 message", "1 part", "9 message", "9 last"]);
+  assert.equal(lines.shown[3]?.ownBytes, undefined);
 });
 
 test("cl_in7_heartbeats_and_pings_are_hidden_errors_never", () => {

@@ -16,6 +16,7 @@ export function row(known = {}) {
     at: 1_797_532_500,
     since_open: 1.5,
     since_previous: 0.25,
+    has_header: true,
     first_byte: 0x81,
     mask: "37fa213d",
     wire_bytes: 11,
@@ -43,5 +44,5 @@ export const fragmented = () => [
     kind: "continuation",
   }),
   row({ number: 3, first_byte: 0x89, wire_bytes: 6, message_bytes: 0, fragments: 0, preview: "", kind: "ping" }),
-  row({ number: 4, first_byte: 0x80, wire_bytes: 23, message_bytes: 5, fragments: 3, kind: "continuation" }),
+  row({ number: 4, first_byte: 0x80, wire_bytes: 23, message_bytes: 5, fragments: 3 }),
 ];
