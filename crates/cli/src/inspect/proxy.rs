@@ -52,6 +52,10 @@ impl Inspect {
             }
             return Ok(());
         }
+        tokio::spawn(async move {
+            recorder.wait_for_http_client().await;
+            output::remark("a client uses long polling or server-sent events; the inspector shows only WebSockets");
+        });
         let Some(mut printer) = self.show.printer() else {
             serve.await;
             return Ok(());

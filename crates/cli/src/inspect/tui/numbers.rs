@@ -62,10 +62,19 @@ pub(super) fn time_of_day(at: f64) -> String {
     format!("{:02}:{:02}:{:02}.{:06}", seconds / 3600, seconds / 60 % 60, seconds % 60, micros % 1_000_000)
 }
 
+/// Whether seconds since 1970 are a real date. Some files have no times, or count them from the start of the browser.
+pub(super) fn has_date(seconds: f64) -> bool {
+    const YEAR_2000: f64 = 946_684_800.0;
+    seconds >= YEAR_2000
+}
+
 /// The date in UTC: `2026-12-17`.
 pub(super) fn date(at: Timestamp) -> String {
     let time = i64::try_from(at.micros() / 1_000_000).ok().and_then(|at| OffsetDateTime::from_unix_timestamp(at).ok());
-    time.unwrap_or(OffsetDateTime::UNIX_EPOCH).date().to_string()
+    match time {
+        Some(time) if has_date(at.seconds()) => time.date().to_string(),
+        Some(_) | None => "(clock not recorded)".to_owned(),
+    }
 }
 
 #[cfg(test)]
@@ -108,6 +117,7 @@ mod tests {
     fn times_are_those_of_utc() {
         let at = Timestamp::from_micros(1_797_532_254_123_456);
         assert_eq!((date(at).as_str(), time_of_day(at.seconds()).as_str()), ("2026-12-17", "18:30:54.123456"));
-        assert_eq!(date(Timestamp::from_micros(u64::MAX)), "1970-01-01", "a clock that went wild");
+        assert_eq!(date(Timestamp::from_micros(u64::MAX)), "(clock not recorded)");
+        assert_eq!(date(Timestamp::from_seconds(81.5)), "(clock not recorded)");
     }
 }

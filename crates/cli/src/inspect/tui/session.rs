@@ -151,15 +151,20 @@ impl TuiSession {
         tokio::select! {
             () = frames => {}
             () = connections => {}
+            () = self.recorder.wait_for_http_client(), if !self.app.has_http_clients => {}
         }
     }
 
     /// Reads new entries for at most [`MAX_READ_TIME`]. Returns whether the screen must be drawn again.
     pub(super) fn read(&mut self) -> bool {
         let began = Instant::now();
-        let mut needs_redraw = false;
+        let has_http_clients = self.recorder.has_http_clients();
+        let mut needs_redraw = has_http_clients != self.app.has_http_clients;
+        self.app.has_http_clients = has_http_clients;
         if self.connections_at.is_some_and(|at| at <= began) {
-            self.app.update_connections(self.recorder.connections());
+            let connections = self.recorder.connections();
+            self.app.connections.are_live = connections.iter().any(|connection| self.recorder.is_live(connection.id));
+            self.app.update_connections(connections);
             self.connections_at = None;
             self.last_connections = Some(began);
             needs_redraw = true;

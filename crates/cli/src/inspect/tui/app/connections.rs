@@ -13,6 +13,8 @@ pub(in super::super) struct ConnectionList {
     pub(in super::super) cursor: ListCursor,
     /// If set, only the frames of this connection are shown.
     pub(in super::super) only: Option<u64>,
+    /// Whether connections without an end are open. In a file, their end was just not recorded.
+    pub(in super::super) are_live: bool,
 }
 
 impl ConnectionList {

@@ -65,6 +65,8 @@ pub(super) struct App {
     pub(super) times: TimeFormat,
     /// Number of frames that the recorder deleted before they were read.
     pub(super) missed: u64,
+    /// Whether a client uses long polling or server-sent events, which the inspector does not show.
+    pub(super) has_http_clients: bool,
     pub(super) is_paused: bool,
     pub(super) lists_connections: bool,
     pub(super) shows_keys: bool,
@@ -87,6 +89,7 @@ impl App {
             view: DetailsView::default(),
             times: TimeFormat::default(),
             missed: 0,
+            has_http_clients: false,
             is_paused: false,
             lists_connections: false,
             shows_keys: false,

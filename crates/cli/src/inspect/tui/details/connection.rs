@@ -23,13 +23,14 @@ pub(in super::super) fn lines(connection: &Connection, width: usize, theme: Them
     if let Some(id) = socket_id {
         lines.push(text("socket id", id));
     }
-    lines.push(text("subprotocol", handshake.subprotocol().unwrap_or("none")));
-    lines.push(text("extensions", handshake.response_header("sec-websocket-extensions").unwrap_or("none")));
+    let absent = if handshake.response.is_empty() { "not recorded" } else { "none" };
+    lines.push(text("subprotocol", handshake.subprotocol().unwrap_or(absent)));
+    lines.push(text("extensions", handshake.response_header("sec-websocket-extensions").unwrap_or(absent)));
     if !topics.is_empty() {
         lines.push(text("topics", &topics.join(", ")));
     }
     for (side, name) in [(Side::Client, "client said"), (Side::Server, "server said")] {
-        lines.push(text(name, &tally(connection.tally(side))));
+        lines.push(text(name, &tally(connection.tally(side), connection.lacks_headers)));
     }
     if connection.waiting_bytes > 0 {
         lines.push(text(
@@ -48,8 +49,11 @@ pub(in super::super) fn lines(connection: &Connection, width: usize, theme: Them
     wrapped(lines, width, Wrap::Words(2), theme)
 }
 
-fn tally(tally: &Tally) -> String {
+fn tally(tally: &Tally, lacks_headers: bool) -> String {
     let messages = counted(tally.messages, "message");
+    if lacks_headers {
+        return format!("{messages}, {} of payload", counted(tally.wire_bytes, "byte"));
+    }
     let frames = counted(tally.frames, "frame");
     format!("{messages} in {frames}, {} bytes", count(tally.wire_bytes))
 }
@@ -62,6 +66,10 @@ fn ending(end: &End, refusal: Option<u16>, theme: Theme) -> Line<'static> {
     let at = time_of_day(end.at.seconds());
     if let Some(status) = refusal {
         return named("refused", &format!("{at} with {status}"), TextRole::Bad, theme);
+    }
+    if !end.has_details() {
+        let code = end.known_code().map(|code| format!(" with {code}")).unwrap_or_default();
+        return named("ended", &format!("{at}{code}{reason}{cause}"), TextRole::Plain, theme);
     }
     let role = if end.is_clean { TextRole::Plain } else { TextRole::Bad };
     named("ended", &format!("{at} with {}{reason}: {by}, {clean}{cause}", end.code), role, theme)
@@ -78,7 +86,11 @@ fn heads(handshake: &Handshake, theme: Theme) -> Vec<Line<'static>> {
     let mut lines = vec![strong(format!("{method} {url} {version}"))];
     lines.extend(request.iter().map(field));
     lines.push(Line::default());
-    lines.push(strong(format!("{version} {status}")));
+    lines.push(strong(if *status == 0 {
+        "no response was recorded".to_owned()
+    } else {
+        format!("{version} {status}")
+    }));
     lines.extend(response.iter().map(field));
     if !body.is_empty() {
         lines.push(Line::default());

@@ -6,10 +6,14 @@ use wingbeat::inspector::view::{drawing, fields};
 
 use super::super::theme::{TextRole, Theme};
 use super::super::wrapping::{Wrap, one_line};
+use super::remark;
 
 /// Returns the lines of the view "Header", and how to wrap them: a drawing of the header's bits, then the value and
 /// meaning of each field.
 pub(super) fn lines(frame: &Frame, theme: Theme) -> (Vec<Line<'static>>, Wrap) {
+    if !frame.has_header() {
+        return (vec![remark("the recording has this message, but not its frame header", theme)], Wrap::Words(0));
+    }
     let fields = fields(frame);
     let mut lines: Vec<_> =
         drawing(&fields).into_iter().enumerate().map(|(row, line)| drawn(row, &line, theme)).collect();

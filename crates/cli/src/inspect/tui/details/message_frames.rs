@@ -15,6 +15,9 @@ use super::remark;
 const MAX_PREVIEW: usize = 200;
 
 pub(super) fn lines(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> {
+    if !details.frame.has_header() {
+        return vec![remark("the recording has this message, but not its frames", theme)];
+    }
     if details.message_frames.is_empty() {
         return vec![remark("a control frame is never in pieces, and may go between those of a message (§5.4)", theme)];
     }

@@ -9,6 +9,7 @@ mod payload;
 mod tree;
 
 use ratatui::text::{Line, Span};
+use wingbeat::inspector::decode::View;
 
 use super::frame_details::FrameDetails;
 use super::keys::Motion;
@@ -51,7 +52,17 @@ impl DetailsView {
 
     /// Formats a frame for this view, in lines of at most `width` columns.
     pub(super) fn lines(self, details: &FrameDetails, width: usize, theme: Theme) -> Vec<Line<'static>> {
+        let is_lossy = || details.frame.content().is_some_and(|content| View::new(content).is_lossy_json());
+        let after_remark = |text: &str, lines| [vec![remark(text, theme)], lines].concat();
         let (lines, how) = match self {
+            Self::Meaning if is_lossy() => {
+                let text = "a number is rounded or a repeated key is missing here; see Text";
+                (after_remark(text, meaning::lines(details, theme)), Wrap::Words(2))
+            }
+            Self::Tree if is_lossy() => {
+                let text = "shown as text, because a tree would round a number or drop a repeated key";
+                (after_remark(text, payload::text(details, theme)), Wrap::Anywhere)
+            }
             Self::Header => header::lines(&details.frame, theme),
             Self::Meaning => (meaning::lines(details, theme), Wrap::Words(2)),
             Self::Text => (payload::text(details, theme), Wrap::Anywhere),

@@ -40,6 +40,9 @@ pub(super) fn title(app: &App, buffer: &mut Buffer) {
     if app.missed > 0 {
         counts.push(format!("{} missed", count(app.missed)));
     }
+    if app.has_http_clients {
+        counts.push("long polling and SSE not shown".to_owned());
+    }
     let theme = app.theme;
     let title = Span::styled(one_line(&app.title), theme.style(TextRole::Strong));
     put_left_and_right(buffer, app.layout.title, &title.into(), counts.join(" · ").into());

@@ -6,7 +6,7 @@ use wingbeat::inspector::view::Row;
 
 use super::super::app::{App, TimeFormat};
 use super::super::marks::{FLAGS, arrow, flags, kind};
-use super::super::numbers::{size, time_of_day, took};
+use super::super::numbers::{has_date, size, time_of_day, took};
 use super::super::theme::{TextRole, Theme};
 use super::super::wrapping::one_line;
 use super::{put, row_of};
@@ -39,7 +39,6 @@ struct Columns {
     times: TimeFormat,
     is_wide: bool,
     has_connections: bool,
-    joins_messages: bool,
 }
 
 /// The title of a column, and the format of its cells.
@@ -70,7 +69,6 @@ pub(super) fn list(app: &App, buffer: &mut Buffer) {
         times: app.times,
         is_wide: area.width >= MIN_WIDE,
         has_connections: app.connections.only.is_none() && app.connections.known().len() > 1,
-        joins_messages: app.rows.joins_messages,
     };
     put(buffer, area, 0, &columns.title(theme));
     for (index, (row, is_chosen)) in app.rows.shown().enumerate() {
@@ -86,6 +84,10 @@ pub(super) fn list(app: &App, buffer: &mut Buffer) {
     if app.rows.len() == 0 {
         let what = if app.filter.query().takes_everything() { "no frames yet" } else { "no frames match the filter" };
         put(buffer, area, 2, &Span::styled(what, theme.style(TextRole::Faint)).into());
+        if app.has_http_clients {
+            let hint = "a client uses long polling or server-sent events; only WebSockets are shown";
+            put(buffer, area, 3, &Span::styled(hint, theme.style(TextRole::Strong)).into());
+        }
     }
 }
 
@@ -181,11 +183,10 @@ impl Columns {
     }
 
     fn text(self, column: Column, row: &Row) -> String {
-        let is_frame = row.number.is_some();
-        let if_frame = |text: String| if is_frame { text } else { String::new() };
         let digits = if self.is_wide { 6 } else { 3 };
         match column {
             Column::Time => match self.times {
+                TimeFormat::OfDay if !has_date(row.at) => format!("+{:.digits$}", row.since_open),
                 TimeFormat::OfDay => time_of_day(row.at)[.."hh:mm:ss.".len() + digits].to_owned(),
                 TimeFormat::SinceOpen => format!("{:.digits$}", row.since_open),
                 TimeFormat::SincePrevious => format!("{:.digits$}", row.since_previous),
@@ -193,14 +194,13 @@ impl Columns {
             Column::Connection => format!("#{}", row.connection),
             Column::Number => row.number.map(|number| number.to_string()).unwrap_or_default(),
             Column::Arrow => arrow(row.from).to_owned(),
-            // The line stands for a whole fragmented message. Show "joined" as its kind, because the row has the opcode
-            // of the last frame (continuation), which does not say whether the message is text or binary.
-            Column::Kind if self.joins_messages && row.fragments > 1 => "joined".to_owned(),
             Column::Kind => kind(row.kind, row.first_byte & OPCODE_BITS),
-            Column::Flags => if_frame(flags(row.first_byte, row.mask.is_some())),
+            Column::Flags | Column::Key | Column::Wire | Column::Ratio if !row.has_header => String::new(),
+            Column::Flags => flags(row.first_byte, row.mask.is_some()),
             Column::Key => row.mask.clone().unwrap_or_default(),
-            Column::Wire => if_frame(size(row.wire_bytes)),
-            Column::Size => if_frame(size(row.message_bytes)),
+            Column::Wire => size(row.wire_bytes),
+            Column::Size if row.number.is_none() => String::new(),
+            Column::Size => size(row.message_bytes),
             // The share of bytes that compression has saved.
             Column::Ratio if row.wire_bytes < row.message_bytes => {
                 format!("{}%", 100 - row.wire_bytes * 100 / row.message_bytes)

@@ -2,7 +2,7 @@
 
 use ratatui::buffer::Buffer;
 use ratatui::text::{Line, Span};
-use wingbeat::inspector::record::{Connection, Tally};
+use wingbeat::inspector::record::{Connection, Side};
 
 use super::super::app::App;
 use super::super::numbers::{counted, size};
@@ -34,7 +34,7 @@ pub(super) fn list(app: &App, buffer: &mut Buffer) {
         let shows_its_frames = connection.map(|connection| connection.id) == app.connections.only;
         let mark = if shows_its_frames { "▸ " } else { "  " };
         let line = match connection {
-            Some(connection) => line(connection, mark, path_width, theme),
+            Some(connection) => line(connection, app.connections.are_live, mark, path_width, theme),
             None => format!("{mark}all   {}", counted(app.connections.known().len() as u64, "connection")).into(),
         };
         // Row 0 has the column titles.
@@ -53,8 +53,8 @@ pub(super) fn list(app: &App, buffer: &mut Buffer) {
     }
 }
 
-fn line(connection: &Connection, mark: &'static str, path_width: usize, theme: Theme) -> Line<'static> {
-    let (state, role) = state(connection);
+fn line(connection: &Connection, is_live: bool, mark: &'static str, path_width: usize, theme: Theme) -> Line<'static> {
+    let (state, role) = state(connection, is_live);
     let client = connection.client.map(|client| client.to_string()).unwrap_or_default();
     let id = format!("#{}", connection.id);
     let path = one_line(resource(&connection.handshake.url));
@@ -64,26 +64,31 @@ fn line(connection: &Connection, mark: &'static str, path_width: usize, theme: T
         Span::styled(format!("{state:6} "), theme.style(role)),
         Span::raw(format!("{} ", cut(&path, path_width))),
         Span::styled(format!("{} ", cut(&client, CLIENT_WIDTH)), theme.style(TextRole::Faint)),
-        Span::styled(tally(&connection.from_client), theme.style(TextRole::Client)),
-        Span::styled(tally(&connection.from_server), theme.style(TextRole::Server)),
+        Span::styled(tally(connection, Side::Client), theme.style(TextRole::Client)),
+        Span::styled(tally(connection, Side::Server), theme.style(TextRole::Server)),
         Span::raw(one_line(&connection.topics.join(" ")).into_owned()),
     ]
     .into()
 }
 
-/// `open`, the status of a refused handshake, or the close code.
-fn state(connection: &Connection) -> (String, TextRole) {
+/// `open`, the status of a rejected handshake, or the close code. `?` if a file does not have the end.
+fn state(connection: &Connection, is_live: bool) -> (String, TextRole) {
+    if let Some(status) = connection.handshake.refusal() {
+        return (format!("! {status}"), TextRole::Bad);
+    }
     match &connection.end {
-        _ if !connection.handshake.is_accepted() => (format!("! {}", connection.handshake.status), TextRole::Bad),
-        None => ("open".to_owned(), TextRole::Server),
-        Some(end) if end.is_clean => (end.code.to_string(), TextRole::Faint),
-        Some(end) => (format!("! {}", end.code), TextRole::Bad),
+        None if is_live => ("open".to_owned(), TextRole::Server),
+        None => ("?".to_owned(), TextRole::Faint),
+        Some(end) if end.is_unclean() => (format!("! {}", end.code), TextRole::Bad),
+        Some(end) => (end.known_code().map_or_else(|| "closed".to_owned(), |code| code.to_string()), TextRole::Faint),
     }
 }
 
-/// The number of messages that one side has sent, and their bytes on the wire.
-fn tally(tally: &Tally) -> String {
-    format!("{:>5} {:>4} ", size(tally.messages), size(tally.wire_bytes))
+/// The number of messages that one side has sent, and their bytes on the wire if those were recorded.
+fn tally(connection: &Connection, from: Side) -> String {
+    let tally = connection.tally(from);
+    let wire = if connection.lacks_headers { String::new() } else { size(tally.wire_bytes) };
+    format!("{:>5} {wire:>4} ", size(tally.messages))
 }
 
 /// A URL without scheme and host.

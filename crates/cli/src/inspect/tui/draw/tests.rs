@@ -5,6 +5,10 @@ use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 use ratatui::buffer::{Buffer, Cell};
 use ratatui::layout::{Position, Rect};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use wingbeat::inspector::proxy::{Proxy, ProxyOptions};
+use wingbeat::inspector::{Recorder, RecorderOptions, format};
 
 use super::super::script::recording;
 use super::super::session::TuiSession;
@@ -19,7 +23,11 @@ struct TestScreen {
 
 impl TestScreen {
     fn new(width: u16, height: u16) -> Self {
-        let session = TuiSession::new(recording(), "ws://127.0.0.1:4000", Theme::new(true));
+        Self::of(recording(), width, height)
+    }
+
+    fn of(recorder: Recorder, width: u16, height: u16) -> Self {
+        let session = TuiSession::new(recorder, "ws://127.0.0.1:4000", Theme::new(true));
         let terminal = Terminal::new(TestBackend::new(width, height)).expect("a terminal");
         let mut screen = Self { session, terminal };
         screen.press(&[]);
@@ -130,6 +138,57 @@ fn cl_in8_tui_a_payload_in_many_ways() {
     screen.type_in("/status:error").press(&[ENTER, ENTER, KeyCode::BackTab]).looks_like("changes_80");
     let mut screen = TestScreen::new(80, 24);
     screen.type_in("/is:compressed").press(&[ENTER, ENTER, TAB, TAB, TAB, TAB]).looks_like("compressed_80");
+}
+
+/// A screen with a browser's HAR, in which the client has sent `message`.
+fn screen_of_har(message: &str) -> TestScreen {
+    let messages = serde_json::json!([{ "type": "send", "time": 1, "data": message }]);
+    let har = serde_json::json!({ "log": { "entries": [{ "_webSocketMessages": messages }] } });
+    let recorder = Recorder::new(RecorderOptions::default());
+    recorder.load(format::read(har.to_string().as_bytes()).expect("a HAR"));
+    TestScreen::of(recorder, 140, 40)
+}
+
+#[test]
+fn a_browsers_har_has_no_invented_header_or_state() {
+    let mut screen = screen_of_har("hello");
+    let shown = screen.press(&[ENTER]).shown();
+    assert!(shown.contains("not its frame header"), "{shown}");
+    for invented in ["F····", "clients must", "Payload len"] {
+        assert!(!shown.contains(invented), "{shown}");
+    }
+    let shown = screen.press(&[ESC]).type_in("c").shown();
+    assert!(shown.contains("#1    ? "), "{shown}");
+}
+
+#[test]
+fn no_view_shows_a_rounded_number_without_saying_so() {
+    let mut screen = screen_of_har(r#"{"id":18446744073709551617,"a":1,"a":2}"#);
+    screen.press(&[ENTER]);
+    let views: Vec<_> = (0..7).map(|_| screen.press(&[TAB]).shown()).collect();
+    assert!(views.iter().any(|shown| shown.contains("a tree would round")));
+    for shown in views.iter().filter(|shown| shown.contains("1.8446744073709552e")) {
+        assert!(shown.contains("see Text"), "{shown}");
+    }
+}
+
+#[tokio::test]
+async fn long_polling_gets_a_hint() {
+    let server = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let target = format!("http://{}", server.local_addr().expect("an address")).parse().expect("a target");
+    let recorder = Recorder::new(RecorderOptions::default());
+    let proxy = Proxy::bind("127.0.0.1:0", target, recorder.clone(), ProxyOptions::default()).await.expect("a port");
+    let address = proxy.local_addr();
+    tokio::spawn(proxy.serve());
+    let mut screen = TestScreen::of(recorder, 80, 24);
+    assert!(!screen.shown().contains("long polling"));
+
+    let mut client = TcpStream::connect(address).await.expect("a connection");
+    let request = format!("GET /socket.io/?EIO=4&transport=polling HTTP/1.1\r\nHost: {address}\r\n\r\n");
+    client.write_all(request.as_bytes()).await.expect("a request");
+    server.accept().await.expect("a connection").0.read_u8().await.expect("a request");
+    screen.session.ready().await;
+    assert!(screen.press(&[]).shown().contains("a client uses long polling"));
 }
 
 #[test]
