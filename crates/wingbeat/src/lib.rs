@@ -13,8 +13,10 @@
 mod broker;
 #[cfg(feature = "log")]
 pub mod log;
+mod recent_ids;
 
 pub use broker::with_broker;
+pub use recent_ids::{OnceError, RecentIds};
 pub use wingbeat_channels as channels;
 #[cfg(feature = "testing")]
 pub use wingbeat_channels::testing;
