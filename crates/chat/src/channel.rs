@@ -1,19 +1,23 @@
 //! A topic of the chat. Its members receive each other's messages, and see who is present, typing or away. The page in
 //! `src/page` uses the same events and fields.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 use wingbeat::prelude::*;
+use wingbeat::{BroadcastError, OnceError, RecentIds};
 
-use crate::character::{Character, CharacterSocket, is_unprintable};
+use crate::character::{Character, CharacterSocket, is_blank, is_unprintable};
 use crate::typing;
 
 /// The maximum length of a message, in characters.
 const MAX_MESSAGE_CHARS: usize = 1000;
 /// The maximum length of a topic's name, in characters.
 const MAX_TOPIC_CHARS: usize = 32;
+
+/// The page sends a message again if it gets no reply. Characters have random ids, so all endpoints can share this.
+static RECENT_IDS: LazyLock<RecentIds> = LazyLock::new(RecentIds::new);
 
 /// The channel of one character in one topic.
 pub(crate) struct ChatChannel {
@@ -27,11 +31,11 @@ struct JoinPayload {
     away: bool,
 }
 
-/// The events that a character can push.
+/// The events that a character can push. A client that never retries a `broadcast` can omit its `id`.
 #[derive(Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
 pub(crate) enum CharacterPush {
-    Broadcast { message: String },
+    Broadcast { message: String, id: Option<String> },
     Typing {},
     Away { away: bool },
 }
@@ -44,6 +48,9 @@ struct ChatMessage<'a> {
     from: &'a Character,
     /// Milliseconds since 1970.
     at: u64,
+    /// The sender's ID for the message. A restart or another node can repeat a message, so pages show each ID once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    id: Option<&'a str>,
 }
 
 /// The presence metadata of one tab of a character. Its key is the character's id.
@@ -67,7 +74,7 @@ impl Channel for ChatChannel {
 
     async fn handle_in(&mut self, event: CharacterPush, cx: &mut Context<Self>) -> Outcome {
         let done = match event {
-            CharacterPush::Broadcast { message } => self.broadcast(&message, cx),
+            CharacterPush::Broadcast { message, id } => return self.broadcast(&message, id.as_deref(), cx),
             CharacterPush::Typing {} => {
                 typing::send(&self.character, cx);
                 Ok(())
@@ -85,16 +92,37 @@ impl Channel for ChatChannel {
 }
 
 impl ChatChannel {
-    fn broadcast(&self, message: &str, cx: &mut Context<Self>) -> Result<(), String> {
-        let message = check_message(message)?;
-        let message = ChatMessage { message, from: &self.character, at: now_millis() };
-        cx.try_broadcast("broadcast", message).map_err(|error| error.to_string())
+    fn broadcast(&self, message: &str, id: Option<&str>, cx: &Context<Self>) -> Outcome {
+        let message = match check_message(message) {
+            Ok(message) => ChatMessage { message, from: &self.character, at: now_millis(), id },
+            Err(reason) => return Outcome::reason(reason),
+        };
+        let send = || cx.try_broadcast("broadcast", message);
+        let sent = match id {
+            Some(id) => RECENT_IDS.once(&self.character.socket_id(), id, send),
+            None => send().map_err(OnceError::Failed),
+        };
+        match sent {
+            Ok(()) => Outcome::ok(json!({})),
+            Err(error @ (OnceError::InvalidId { .. } | OnceError::Failed(BroadcastError::TooLarge(_)))) => {
+                Outcome::reason(error)
+            }
+            // The server is busy, or its broker is unavailable. With `retry`, the page sends the message again.
+            Err(error) => Outcome::error(json!({ "reason": error.to_string(), "retry": true })),
+        }
     }
 }
 
 fn check_topic(name: &str) -> Result<(), String> {
-    let length = name.chars().count();
-    if (1..=MAX_TOPIC_CHARS).contains(&length) && name.chars().all(|letter| letter.is_alphanumeric() || letter == '-') {
+    // Many scripts need combining marks, which are not alphanumeric, so accept any printable character outside ASCII.
+    let is_allowed = |letter: char| {
+        if letter.is_ascii() {
+            letter.is_ascii_alphanumeric() || letter == '-'
+        } else {
+            !letter.is_whitespace() && !is_unprintable(letter)
+        }
+    };
+    if name.chars().count() <= MAX_TOPIC_CHARS && name.chars().all(is_allowed) && !name.chars().all(is_blank) {
         return Ok(());
     }
     Err(format!("a room's name is made of 1 to {MAX_TOPIC_CHARS} letters, digits and hyphens"))
@@ -132,6 +160,15 @@ mod tests {
             ("global", true),
             ("kitchen-table", true),
             ("küche-2", true),
+            ("हिन्दी", true),
+            ("தமிழ்", true),
+            ("ห้อง", true),
+            ("می\u{200c}روم", true),
+            ("\u{200d}", false),
+            ("\u{3164}", false),
+            ("a\u{202e}b", false),
+            ("a\u{a0}b", false),
+            ("logout:7", false),
             (&*"x".repeat(32), true),
             ("", false),
             (&*"x".repeat(33), false),

@@ -4,22 +4,23 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use wingbeat::prelude::*;
-use wingbeat::token::{SignError, TokenError, Tokens};
+use wingbeat::token::{MaxAge, SignError, TokenError, Tokens, VerifyOptions};
 
 use crate::channel::ChatChannel;
+use crate::session;
 
 /// The maximum rate of all pushes of one user to one topic. No person needs more, and a flood of pushes would reach
 /// every member of the topic.
 const PUSHES: Rate = Rate::per_second(10).with_burst(100);
-/// The maximum rate of messages. It allows bursts, because after a reconnect, the page sends at once all messages that
+/// The maximum rate of messages. It allows bursts, because after a reconnect, the page sends all messages that
 /// were written in the meantime.
 const MESSAGES: Rate = Rate::per_second(3).with_burst(30);
 /// The maximum rate of `typing` events. While the user types, the page sends one every two seconds, and one at the
 /// start of each message.
 const TYPING: Rate = Rate::per_second(3).with_burst(30);
 
-/// The purpose of the tokens. A token that was signed for another purpose is refused.
-const SALT: &str = "character socket";
+/// The purpose of the tokens. A token that was signed for another purpose is rejected.
+pub(crate) const SALT: &str = "character socket";
 /// The maximum length of a name, in characters.
 const MAX_NAME_CHARS: usize = 24;
 /// The largest id. JavaScript cannot represent all larger integers exactly.
@@ -61,7 +62,7 @@ impl Character {
         if name.chars().count() > MAX_NAME_CHARS {
             return Err(NameError::TooLong);
         }
-        if name.chars().any(is_unprintable) {
+        if name.chars().any(is_unprintable) || name.chars().all(is_blank) {
             return Err(NameError::Unprintable);
         }
         let random = getrandom::u64().expect("the system has randomness");
@@ -77,6 +78,16 @@ impl Character {
     pub(crate) fn verify(tokens: &Tokens, token: &str) -> Result<Self, TokenError> {
         tokens.verify(SALT, token)
     }
+
+    /// As [`verify`](Self::verify), but also accepts an expired token, whose connections may still be open.
+    pub(crate) fn identify(tokens: &Tokens, token: &str) -> Result<Self, TokenError> {
+        tokens.verify_with(SALT, token, VerifyOptions::DEFAULT.with_max_age(MaxAge::Infinite))
+    }
+
+    /// The id of all sockets of this character.
+    pub(crate) fn socket_id(&self) -> String {
+        format!("users:{}", self.id)
+    }
 }
 
 /// Whether `letter` is a control character, changes the direction of text, or is invisible. With such characters, one
@@ -85,6 +96,15 @@ impl Character {
 pub(crate) fn is_unprintable(letter: char) -> bool {
     letter.is_control()
         || matches!(letter, '\u{ad}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
+}
+
+/// Whether `letter` shows nothing by itself: whitespace, a joiner, a filler, a variation selector or a tag. A name may
+/// contain such characters, but needs at least one other.
+pub(crate) fn is_blank(letter: char) -> bool {
+    let is_filler = matches!(letter, '\u{115f}' | '\u{1160}' | '\u{2800}' | '\u{3164}' | '\u{ffa0}');
+    let is_joiner = matches!(letter, '\u{34f}' | '\u{61c}' | '\u{17b4}' | '\u{17b5}' | '\u{200c}' | '\u{200d}');
+    let is_selector = matches!(letter, '\u{180b}'..='\u{180f}' | '\u{fe00}'..='\u{fe0f}' | '\u{e0000}'..='\u{e0fff}');
+    letter.is_whitespace() || is_filler || is_joiner || is_selector
 }
 
 /// The socket of a logged-in user, or of an anonymous client without a token.
@@ -105,14 +125,14 @@ impl Socket for CharacterSocket {
 
     async fn connect(params: &Params, cx: &ConnectInfo<()>) -> Result<Self, Refusal> {
         let character = match params.get("token") {
-            Some(token) => Some(Arc::new(Character::verify(cx.tokens(), token)?)),
+            Some(token) => Some(Arc::new(session::check(cx.endpoint(), token)?)),
             None => None,
         };
         Ok(Self { character })
     }
 
     fn id(&self) -> Option<String> {
-        self.character.as_ref().map(|character| format!("users:{}", character.id))
+        self.character.as_ref().map(|character| character.socket_id())
     }
 }
 
@@ -141,6 +161,10 @@ mod tests {
             ("A\u{202e}da", Err(NameError::Unprintable)),
             ("A\u{200b}da", Err(NameError::Unprintable)),
             ("A\u{0}da", Err(NameError::Unprintable)),
+            ("\u{200d}", Err(NameError::Unprintable)),
+            ("\u{200c} \u{fe0f}", Err(NameError::Unprintable)),
+            ("\u{3164}", Err(NameError::Unprintable)),
+            ("👩\u{200d}🚀", Ok("👩\u{200d}🚀")),
         ] {
             let name = Character::named(given).map(|character| character.name);
             assert_eq!(name.as_deref().map_err(|error| *error), expected, "{given:?}");

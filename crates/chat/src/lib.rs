@@ -11,6 +11,7 @@ pub mod hooks;
 mod login;
 mod page;
 mod server;
+mod session;
 mod typing;
 
 use std::time::Duration;
@@ -26,6 +27,7 @@ pub use server::{Server, readiness};
 const LINGER: Duration = Duration::from_secs(5);
 
 /// The history of each topic, for clients that return: messages of one day, and at most as many as the page shows.
+/// It also holds the logouts, so its age limit must not be shorter than the lifetime of a token.
 const HISTORY: History = History::new().with_max_messages(500).with_max_age(Duration::from_secs(24 * 60 * 60));
 
 /// The endpoint of the chat: its socket at `/socket`, with presence and a history for each topic.

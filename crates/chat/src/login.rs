@@ -1,4 +1,4 @@
-//! The login: returns a token for a name, and checks whether a token is still valid. Browsers do not tell a page why a
+//! The routes that log in, log out, and check whether a token is still valid. Browsers do not tell a page why a
 //! WebSocket handshake failed, so the page has to check its token with an HTTP request.
 
 use axum::extract::rejection::JsonRejection;
@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use wingbeat::EndpointHandle;
 
 use crate::character::Character;
+use crate::session::{self, SessionError};
 
 /// The maximum size of a request body, in bytes. The longest valid one contains a token.
 const MAX_BODY_BYTES: usize = 2048;
@@ -21,7 +22,7 @@ struct Login {
 }
 
 #[derive(Deserialize)]
-struct SessionCheck {
+struct Credentials {
     token: String,
 }
 
@@ -31,12 +32,13 @@ struct LoggedIn<'a> {
     character: &'a Character,
 }
 
-/// Serves `POST /login` and `POST /session`. Both accept only JSON, which protects them from pages of other origins:
-/// browsers let such a page send JSON only if the server allows that (CORS).
+/// Serves `POST /login`, `/session` and `/logout`. They accept only JSON, which protects them from pages of other
+/// origins: browsers let such a page send JSON only if the server allows that (CORS).
 pub(crate) fn router(endpoint: EndpointHandle) -> Router {
     Router::new()
         .route("/login", post(login))
-        .route("/session", post(session))
+        .route("/session", post(check_session))
+        .route("/logout", post(logout))
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .with_state(endpoint)
 }
@@ -60,15 +62,38 @@ async fn login(State(endpoint): State<EndpointHandle>, body: Result<Json<Login>,
     }
 }
 
-/// `{"token"}` → 200 `{"character": {"id", "name"}}`, or 401 with a reason.
-async fn session(State(endpoint): State<EndpointHandle>, body: Result<Json<SessionCheck>, JsonRejection>) -> Response {
+/// `{"token"}` → 200 `{"character": {"id", "name"}}`, or with a reason, 401 for a bad token and 410 after a logout.
+async fn check_session(
+    State(endpoint): State<EndpointHandle>,
+    body: Result<Json<Credentials>, JsonRejection>,
+) -> Response {
     let token = match body {
-        Ok(Json(SessionCheck { token })) => token,
+        Ok(Json(Credentials { token })) => token,
         Err(rejection) => return refuse(rejection.status(), rejection.body_text()),
     };
-    match Character::verify(endpoint.tokens(), &token) {
+    match session::check(&endpoint, &token) {
         Ok(character) => Json(serde_json::json!({ "character": character })).into_response(),
-        Err(error) => refuse(StatusCode::UNAUTHORIZED, format!("the {error}")),
+        Err(SessionError::Token(error)) => refuse(StatusCode::UNAUTHORIZED, format!("the {error}")),
+        Err(SessionError::LoggedOut) => refuse(StatusCode::GONE, "the user has logged out".into()),
+    }
+}
+
+/// `{"token"}` → 200 `{}`, or with a reason, 401 for an invalid token and 503 if the caller must try again.
+async fn logout(State(endpoint): State<EndpointHandle>, body: Result<Json<Credentials>, JsonRejection>) -> Response {
+    let token = match body {
+        Ok(Json(Credentials { token })) => token,
+        Err(rejection) => return refuse(rejection.status(), rejection.body_text()),
+    };
+    let character = match Character::identify(endpoint.tokens(), &token) {
+        Ok(character) => character,
+        Err(error) => return refuse(StatusCode::UNAUTHORIZED, format!("the {error}")),
+    };
+    match session::end(&endpoint, &character).await {
+        Ok(()) => Json(serde_json::json!({})).into_response(),
+        Err(error) => {
+            tracing::warn!(%error, "cannot log a user out");
+            refuse(StatusCode::SERVICE_UNAVAILABLE, "the logout has not reached all nodes".into())
+        }
     }
 }
 

@@ -2,58 +2,46 @@
 // their ids in `index.html`. `loginPage` is the login, `chat` contains the topics.
 
 import { Socket } from "/wingbeat.js";
+import { Composer, complain, find } from "./composer.js";
 import { Idle } from "./idle.js";
+import { clearSaved, openSaved } from "./saved.js";
 import { topicName, showCount } from "./topic.js";
-import { DEFAULT_TOPIC, Topics } from "./topics.js";
+import { mayDiscard, Topics } from "./topics.js";
 import { Refused, Session } from "./session.js";
 
-/** If at most this many characters are left for a message, the page shows their number. */
-const COUNT_FROM = 100;
 /** The time for a WebSocket to open and to answer. After it, the client uses long polling. */
 const FALLBACK_MS = 2500;
-const CONNECTION = { connecting: "Connecting", open: "Connected", lost: "Reconnecting" };
+const CONNECTION = { connecting: "Connecting", open: "Connected", lost: "Reconnecting", removed: "Removed" };
 
-const find = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
 const loginPage = find("login-page");
 const chat = find("chat");
 const side = find("side");
 const menu = find("menu");
 const nameField = /** @type {HTMLInputElement} */ (find("name"));
 const topicField = /** @type {HTMLInputElement} */ (find("topic"));
-const messageField = /** @type {HTMLTextAreaElement} */ (find("message"));
 /** Whether the page is so narrow that the list of topics is behind a button. The style sheet uses the same width. */
 const narrow = matchMedia("(max-width: 47.99rem)");
 
 const session = Session.found();
+const composer = new Composer();
 const idle = new Idle((away) => topics?.setAway(away));
 /** @type {Socket | null} */
 let socket = null;
 /** @type {Topics | null} */
 let topics = null;
 let loggingIn = false;
-/** The number of messages that the server has not answered yet. */
-let unsent = 0;
-
-/**
- * Shows an error below a field. An empty `reason` removes it.
- * @param {HTMLInputElement | HTMLTextAreaElement} field
- * @param {string} reason
- */
-function complain(field, reason) {
-  field.setAttribute("aria-invalid", `${reason !== ""}`);
-  find(`${field.id}-error`).textContent = reason;
-}
+let loggingOut = false;
+/** @type {"connecting" | "open" | "lost"} */
+let connection = "connecting";
 
 /** @param {unknown} error */
 const wordsOf = (error) => (error instanceof Refused ? error.message : "The server cannot be reached. Please try again.");
-
-/** @param {Refused} error the server's error about the token */
-const refusal = (error) => `Login failed: ${error.message}. Enter your name to log in again.`;
 
 // This section handles the login.
 
 /** @param {string} reason why the user must log in again; empty if there is no reason */
 function showLogin(reason) {
+  find("loading").hidden = true;
   chat.hidden = true;
   loginPage.hidden = false;
   document.title = "Wingbeat";
@@ -79,15 +67,20 @@ find("login").addEventListener("submit", async (event) => {
 
 /** Connects with the current token, and shows the topics. */
 function enter() {
+  find("loading").hidden = true;
+  openSaved(session.character?.name ?? "");
   loginPage.hidden = true;
   chat.hidden = false;
-  const opened = new Socket("/socket", { params: askForParams, longPollFallbackMs: FALLBACK_MS });
+  /** @type {Socket} */
+  const opened = new Socket("/socket", { params: () => askForParams(opened), longPollFallbackMs: FALLBACK_MS });
   opened.onOpen(() => {
     session.handleOpen();
     showConnection("open");
   });
   opened.onError(() => session.handleError());
-  opened.onClose(() => showConnection("lost"));
+  opened.onClose(() => {
+    if (socket === opened) showConnection("lost");
+  });
   socket = opened;
   topics = new Topics(opened, session, idle, {
     list: find("topics"),
@@ -98,18 +91,26 @@ function enter() {
     news: showNews,
     refused: handleRefused,
     left: handleLeft,
+    edit: (text) => composer.append(text),
   });
   showConnection("connecting");
   opened.connect();
-  openTopic(topicInAddress() || DEFAULT_TOPIC);
+  // Showing a topic changes the address, so read it first.
+  const requested = topicInAddress();
+  const saved = topics.restore();
+  if (!requested || !openTopic(requested)) openTopic(saved);
 }
 
-/** Returns the parameters for the next connection, with a renewed token if needed. Logs out if the token is invalid. */
-async function askForParams() {
+/**
+ * Returns the parameters for the next connection, with a renewed token if needed. Shows the login if the token is invalid.
+ * @param {Socket} asking
+ */
+async function askForParams(asking) {
   try {
     return await session.params();
   } catch (error) {
-    if (error instanceof Refused) leave(refusal(error));
+    if (socket !== asking) throw error;
+    if (error instanceof Refused) handleBadToken(error);
     else showConnection("lost");
     throw error;
   } finally {
@@ -117,26 +118,56 @@ async function askForParams() {
   }
 }
 
-/** @param {string} reason why the user was logged out; empty if the user wanted it */
+/** Shows the login. The saved drafts and messages stay for the next login, unless the user has logged out. @param {Refused} error */
+function handleBadToken(error) {
+  if (!error.isLogout) return leave(`Login failed: ${error.message}. Enter your name to log in again.`);
+  const unsent = topics?.unsent ? " Your unsent messages were discarded." : "";
+  // The server disconnects this window, too, perhaps before its request to log out has an answer.
+  leave(loggingOut ? "" : `You have logged out.${unsent}`);
+  clearSaved();
+}
+
+/** @param {string} reason why the user must log in again; empty if the user has just logged out */
 function leave(reason) {
+  const left = socket;
+  socket = null;
   topics?.leaveAll();
-  socket?.disconnect();
+  topics = null;
+  left?.disconnect();
   session.forget();
-  messageField.value = "";
-  fitMessage();
+  showTopic(0);
+  find("logout-error").textContent = "";
   showSide(false);
   showLogin(reason);
 }
 
-find("logout").addEventListener("click", () => leave(""));
+find("logout").addEventListener("click", async () => {
+  if (loggingOut || !mayDiscard(topics?.unsent ?? 0)) return;
+  const current = socket;
+  loggingOut = true;
+  find("logout").textContent = "Logging out…";
+  find("logout-error").textContent = "";
+  const hasEnded = await session.logout().then(() => true, () => false);
+  loggingOut = false;
+  find("logout").textContent = "Log out";
+  if (socket !== current) return;
+  if (!hasEnded) {
+    find("logout-error").textContent = "The server has not confirmed the logout, so you may still be logged in. Please try again.";
+    return;
+  }
+  leave("");
+  clearSaved();
+});
 
-/** @param {keyof typeof CONNECTION} state */
-function showConnection(state) {
-  const connection = find("connection");
-  if (connection.dataset.state === state) return;
-  connection.dataset.state = state;
-  connection.textContent = CONNECTION[state];
-  showHint();
+/** Shows the state of the connection, or that the user was removed from the shown topic. @param {typeof connection} latest */
+function showConnection(latest) {
+  connection = latest;
+  composer.setConnected(latest === "open");
+  const state = latest === "open" && topics?.shown?.isRemoved ? "removed" : latest;
+  const status = find("connection");
+  if (status.dataset.state === state) return;
+  status.dataset.state = state;
+  status.textContent = CONNECTION[state];
 }
 
 // This section opens and shows the topics.
@@ -150,35 +181,44 @@ window.addEventListener("hashchange", () => {
   if (name !== "") openTopic(name);
 });
 
-/** @param {string} name */
+/** Returns whether the topic is shown. @param {string} name */
 function openTopic(name) {
   try {
     topics?.open(name);
     complain(topicField, "");
-    messageField.focus();
+    composer.focus();
+    return true;
   } catch (error) {
+    topicField.value = name;
     complain(topicField, /** @type {Error} */ (error).message);
+    return false;
   }
 }
+
+find("rejoin").addEventListener("click", () => {
+  topics?.rejoin();
+  composer.focus();
+});
 
 /** @param {number} unread the unread messages in all topics */
 function showTopic(unread) {
   const topic = topics?.shown?.name;
-  find("topic-name").textContent = topic ?? "No topic";
-  find("composer").hidden = topic === undefined;
+  const heading = find("topic-name");
+  const isOther = heading.dataset.topic !== topic;
+  heading.dataset.topic = topic ?? "";
+  heading.textContent = topic ?? "No topic";
+  composer.show(topics?.shown ?? null);
+  showConnection(connection);
   find("people").hidden = topic === undefined;
   showCount(find("menu-unread"), unread);
   showTyping();
   document.title = `${unread ? `(${unread}) ` : ""}${topic ?? "No topic"} · Wingbeat`;
-  if (topic === undefined || topic === messageField.dataset.topic) return;
-  messageField.dataset.topic = topic;
-  messageField.placeholder = `Write a message in ${topic}`;
-  complain(messageField, "");
+  if (!isOther) return;
   showNews("");
-  history.replaceState(null, "", `#${new URLSearchParams({ room: topic })}`);
-  if (!side.classList.contains("open")) return;
+  history.replaceState(null, "", topic ? `#${new URLSearchParams({ room: topic })}` : location.pathname + location.search);
+  if (topic === undefined || !side.classList.contains("open")) return;
   showSide(false);
-  messageField.focus();
+  composer.focus();
 }
 
 /** Shows above the message field who else is typing. */
@@ -197,7 +237,7 @@ function showNews(news) {
 
 /** The user has left a topic. Its button had the focus and is now removed, so this moves the focus to a field. */
 function handleLeft() {
-  (side.classList.contains("open") || !topics?.shown ? topicField : messageField).focus();
+  (side.classList.contains("open") || !topics?.shown ? topicField : composer).focus();
 }
 
 /**
@@ -243,68 +283,6 @@ document.addEventListener("visibilitychange", () => {
   if (!document.hidden) topics?.look();
 });
 
-// This section sends messages.
-
-find("composer").addEventListener("submit", async (event) => {
-  event.preventDefault();
-  const message = messageField.value.trim();
-  const topic = topics?.shown;
-  if (message === "" || !topic) return;
-  complain(messageField, "");
-  messageField.value = "";
-  unsent += 1;
-  fitMessage();
-  messageField.focus();
-  try {
-    await topic.say(message);
-  } catch (error) {
-    handleUnsent(topic, message, /** @type {Error} */ (error).message);
-  }
-  unsent -= 1;
-  showHint();
-});
-
-/**
- * Puts a message that was not sent back into the field, before the text that was typed meanwhile. If another topic is
- * shown now, the message appears with the reason in the message list of the topic that it was meant for.
- * @param {import("./topic.js").Topic} topic
- * @param {string} message
- * @param {string} reason
- */
-function handleUnsent(topic, message, reason) {
-  // U+2068 and U+2069 keep a right-to-left message from reordering the text around it, as `<bdi>` does.
-  if (topic !== topics?.shown) return topic.log.note(`${reason} You wrote: \u2068${message}\u2069`);
-  complain(messageField, reason);
-  messageField.value = messageField.value === "" ? message : `${message}\n${messageField.value}`;
-  fitMessage();
-}
-
-messageField.addEventListener("keydown", (event) => {
-  if (event.key !== "Enter" || event.shiftKey || event.isComposing) return;
-  event.preventDefault();
-  /** @type {HTMLFormElement} */ (find("composer")).requestSubmit();
-});
-
-messageField.addEventListener("input", () => {
-  fitMessage();
-  if (messageField.value.trim() !== "") topics?.shown?.type();
-});
-
-/** Adapts the height of the field to its text, and updates the hint below it. */
-function fitMessage() {
-  messageField.style.height = "auto";
-  messageField.style.height = `${messageField.scrollHeight}px`;
-  showHint();
-}
-
-/** Shows below the field that messages wait for the connection, or how many characters are left. */
-function showHint() {
-  const left = messageField.maxLength - messageField.value.length;
-  const waits = unsent > 0 && find("connection").dataset.state !== "open";
-  const count = left <= COUNT_FROM ? `${left} characters left` : "";
-  find("message-left").textContent = waits ? "Your messages will be sent when the connection is back." : count;
-}
-
 // The server checks a stored token before the page uses it.
 if (!session.hasToken) {
   showLogin("");
@@ -314,7 +292,7 @@ if (!session.hasToken) {
     enter();
   } catch (error) {
     // Forget the token only if the server refused it. If the server is just down, the token works after a reload.
-    if (error instanceof Refused) session.forget();
-    showLogin(error instanceof Refused ? refusal(error) : wordsOf(error));
+    if (error instanceof Refused) handleBadToken(error);
+    else showLogin(wordsOf(error));
   }
 }

@@ -1,10 +1,18 @@
 // The messages of one topic, as a list that screen readers announce. Consecutive messages of one user form a group.
 // Text and names come from other users, so they are only set as `textContent`, never as HTML.
 
-/** @typedef {{message: string, from: {id: number, name: string}, at: number}} ChatMessage `at` in milliseconds */
+/**
+ * @typedef {object} ChatMessage
+ * @property {string} message
+ * @property {{id: number, name: string}} from
+ * @property {number} [at] milliseconds since 1970
+ * @property {string} [id] the sender's ID for the message
+ */
 
-/** The maximum number of lines per topic. Above it, the oldest ones are removed. */
-const MAX_LINES = 500;
+/** The maximum number of messages per topic, as in the server's history. Above it, the oldest ones are removed. */
+export const MAX_MESSAGES = 500;
+/** The sender of a message that names none. */
+const SERVER = { id: -1, name: "Server" };
 /** Messages of one user form a group if less than this time passes between them. A group shows the name once. */
 const GROUP_MS = 5 * 60_000;
 /** The number of colours for names. The style sheet has them as `.hue-0` to `.hue-7`. */
@@ -15,13 +23,31 @@ const NEAR_END = 80;
 const clock = new Intl.DateTimeFormat(undefined, { hour: "numeric", minute: "2-digit" });
 const day = new Intl.DateTimeFormat(undefined, { weekday: "long", day: "numeric", month: "long" });
 
+/**
+ * Reads the payload of a `broadcast` event. The HTTP API can broadcast any payload, so every field may be missing.
+ * @param {any} payload
+ * @returns {ChatMessage}
+ */
+export function readMessage(payload) {
+  const { message, from, at, id } = payload ?? {};
+  const name = typeof from === "string" ? from : from?.name;
+  return {
+    message: typeof message === "string" ? message : JSON.stringify(payload),
+    from: typeof name === "string" ? { id: from.id ?? SERVER.id, name } : SERVER,
+    at: typeof at === "number" && !Number.isNaN(new Date(at).getTime()) ? at : undefined,
+    id: typeof id === "string" ? id : undefined,
+  };
+}
+
 export class Log {
-  /** @type {{id: number, at: number} | null} */
+  /** @type {{id: number, name: string, at: number} | null} */
   #last = null;
   /** Whether the list scrolls to new messages. */
   #follows = true;
   #list = document.createElement("ol");
   #empty = paragraph("empty", "No recent messages.");
+  #older = paragraph("empty", `Only the last ${MAX_MESSAGES} messages are kept.`);
+  #messages = this.#list.getElementsByClassName("said");
   #newest = document.createElement("button");
   #scroller = document.createElement("div");
   element = document.createElement("div");
@@ -32,7 +58,8 @@ export class Log {
     this.#scroller.tabIndex = 0;
     this.#scroller.setAttribute("role", "log");
     this.#scroller.setAttribute("aria-label", "Messages");
-    this.#scroller.append(this.#empty, this.#list);
+    this.#older.hidden = true;
+    this.#scroller.append(this.#empty, this.#older, this.#list);
     this.#scroller.addEventListener("scroll", () => this.#handleScroll(), { passive: true });
     // An on-screen keyboard or a growing message field must not cover the last message.
     new ResizeObserver(() => {
@@ -54,17 +81,18 @@ export class Log {
    * @param {boolean} mine whether this user has sent it
    * @param {boolean} quiet whether screen readers do not announce it
    */
-  append({ message, from, at }, mine, quiet) {
+  append({ message, from, at: sentAt }, mine, quiet) {
+    const at = sentAt ?? this.#last?.at ?? Date.now();
     this.#scroller.setAttribute("aria-live", quiet ? "off" : "polite");
     const before = this.#last?.at ?? Date.now();
     if (new Date(before).toDateString() !== new Date(at).toDateString()) this.note(day.format(at));
     const line = document.createElement("li");
     line.className = mine ? "said mine" : "said";
-    const follows = this.#last?.id === from.id && at - this.#last.at < GROUP_MS;
-    line.append(byline(from, at, mine, follows), paragraph("text", message));
+    const follows = this.#last?.id === from.id && this.#last.name === from.name && at - this.#last.at < GROUP_MS;
+    line.append(byline(from, sentAt, mine, follows), paragraph("text", message));
     if (follows) line.classList.add("follows");
     this.#add(line, mine);
-    this.#last = { id: from.id, at };
+    this.#last = { ...from, at };
   }
 
   /** Adds a line that no user has written, such as a notice about missing messages. @param {string} text */
@@ -95,7 +123,12 @@ export class Log {
   #add(line, mine) {
     this.#empty.hidden = true;
     this.#list.append(line);
-    while (this.#list.childElementCount > MAX_LINES) this.#list.firstElementChild?.remove();
+    // The second limit is for notes.
+    while (this.#messages.length > MAX_MESSAGES || this.#list.childElementCount > 2 * MAX_MESSAGES) {
+      this.#list.firstElementChild?.remove();
+      this.#older.hidden = false;
+    }
+    if (this.#messages.length === MAX_MESSAGES) this.#older.hidden = false;
     if (mine || this.#follows) this.scrollToEnd();
     else this.#newest.hidden = false;
   }
@@ -105,7 +138,7 @@ export class Log {
  * Returns the line with a message's sender and time. With `unseen`, only screen readers get the line: that is for
  * messages that directly follow another one of the same user.
  * @param {{id: number, name: string}} from
- * @param {number} at
+ * @param {number | undefined} at
  * @param {boolean} mine
  * @param {boolean} unseen
  */
@@ -114,9 +147,6 @@ function byline(from, at, mine, unseen) {
   const who = document.createElement("bdi");
   who.className = mine ? "who" : `who hue-${hueOf(from.name)}`;
   who.textContent = from.name;
-  const when = document.createElement("time");
-  when.dateTime = new Date(at).toISOString();
-  when.textContent = clock.format(at);
   line.append(who, " ");
   if (mine) {
     const you = document.createElement("span");
@@ -124,7 +154,12 @@ function byline(from, at, mine, unseen) {
     you.textContent = "you";
     line.append(you, " ");
   }
-  line.append(when);
+  if (at !== undefined) {
+    const when = document.createElement("time");
+    when.dateTime = new Date(at).toISOString();
+    when.textContent = clock.format(at);
+    line.append(when);
+  }
   return line;
 }
 
@@ -139,7 +174,7 @@ export function hueOf(name) {
  * @param {string} className
  * @param {string} text
  */
-function paragraph(className, text) {
+export function paragraph(className, text) {
   const element = document.createElement("p");
   element.className = className;
   element.textContent = text;

@@ -2,14 +2,27 @@
 //
 // If the server rejects a token that this page got from a login, or has already connected with, the page logs in again
 // with the same name. If it rejects any other token, from the URL or from an earlier visit, the user sees the login
-// with the reason.
+// with the reason. After a logout, the page never logs in by itself.
 
 const KEY = "wingbeat.token";
+/** A request that takes longer counts as failed. */
+const TIMEOUT_MS = 15_000;
 
 /** @typedef {{id: number, name: string}} Character */
 
 /** The server rejected a request. The message is meant for the user. */
-export class Refused extends Error {}
+export class Refused extends Error {
+  /** @param {string} message @param {number} status */
+  constructor(message, status) {
+    super(message);
+    this.status = status;
+  }
+
+  /** Whether the user has logged out, perhaps in another window. */
+  get isLogout() {
+    return this.status === 410;
+  }
+}
 
 export class Session {
   /** @type {string | null} */
@@ -23,7 +36,7 @@ export class Session {
   #suspect = true;
   /** @type {Character | null} */
   character = null;
-  /** @type {Set<number>} the ids of all characters of this page; each login creates a new one */
+  /** @type {Set<number>} the ids of this user's characters; each renewal of the token creates a new one */
   #ids = new Set();
 
   /** @param {string | null} token from the URL or from the tab's storage */
@@ -56,12 +69,19 @@ export class Session {
    * @param {string} name
    */
   async login(name) {
-    const { token, character } = await ask("/login", { name });
-    this.#token = token;
-    this.#proven = true;
-    this.#suspect = false;
-    sessionStorage.setItem(KEY, token);
-    this.#become(character);
+    const login = await ask("/login", { name });
+    this.#ids.clear();
+    this.#begin(login);
+  }
+
+  /** Ends the session on the server, for all of its windows. Throws if the server has not confirmed that. */
+  async logout() {
+    try {
+      await ask("/logout", { token: this.#token });
+    } catch (error) {
+      // The server does not accept the token anyway.
+      if (!(error instanceof Refused && error.status === 401)) throw error;
+    }
   }
 
   /** Returns the parameters for the next connection. Throws `Refused` if the token is invalid and not renewable. */
@@ -87,20 +107,32 @@ export class Session {
     sessionStorage.removeItem(KEY);
   }
 
+  /** Checks the token, and renews it if possible. An answer is ignored if the user has logged out meanwhile. */
   async #check() {
+    const token = this.#token;
     try {
-      this.#become((await ask("/session", { token: this.#token })).character);
-      this.#suspect = false;
+      const { character } = await ask("/session", { token });
+      if (token === this.#token) this.#accept(character);
     } catch (error) {
-      if (!(error instanceof Refused && this.#proven && this.character)) throw error;
-      await this.login(this.character.name);
+      if (!(error instanceof Refused && !error.isLogout && this.#proven && this.character)) throw error;
+      const login = await ask("/login", { name: this.character.name });
+      if (token === this.#token) this.#begin(login);
     }
   }
 
-  /** @param {Character} character */
-  #become(character) {
+  /** @param {{token: string, character: Character}} login */
+  #begin({ token, character }) {
+    this.#token = token;
+    this.#proven = true;
+    this.#accept(character);
+  }
+
+  /** The server has accepted the token, so the tab stores it for a reload. @param {Character} character */
+  #accept(character) {
+    this.#suspect = false;
     this.character = character;
     this.#ids.add(character.id);
+    sessionStorage.setItem(KEY, `${this.#token}`);
   }
 }
 
@@ -114,10 +146,11 @@ async function ask(path, question) {
     headers: { "content-type": "application/json" },
     body: JSON.stringify(question),
     cache: "no-store",
+    signal: AbortSignal.timeout(TIMEOUT_MS),
   });
   if (response.ok) return response.json();
   const refused = response.status >= 400 && response.status < 500 && response.status !== 429;
   if (!refused) throw new Error(`${path} answered ${response.status}`);
   const { reason } = await response.json().catch(() => ({ reason: "" }));
-  throw new Refused(reason || "The server refused.");
+  throw new Refused(reason || "The server rejected the request.", response.status);
 }

@@ -1,19 +1,14 @@
 // One topic: its channel, its messages, and its item in the list of topics. The server's side is `src/channel.rs`, with
 // the same events and fields.
 
-import { Log } from "./log.js";
+import { Log, MAX_MESSAGES, readMessage } from "./log.js";
+import { Outbox, wordsOf } from "./outbox.js";
 import { People } from "./people.js";
 import { Typed, Typing } from "./typing.js";
 
 /** @typedef {import("./idle.js").Idle} Idle */
 /** @typedef {import("./session.js").Session} Session */
 /** @typedef {import("/wingbeat.js").Socket} Socket */
-
-/**
- * The number of old messages that the page requests when it joins for the first time, or when it has missed more than
- * the server stores.
- */
-const LAST = 100;
 
 const clock = new Intl.DateTimeFormat(undefined, { hour: "numeric", minute: "2-digit" });
 
@@ -22,7 +17,7 @@ const clock = new Intl.DateTimeFormat(undefined, { hour: "numeric", minute: "2-d
  * @param {string} text
  */
 export function topicName(text) {
-  return text.trim().toLowerCase().replace(/^#/, "").replace(/\s+/g, "-");
+  return text.trim().toLowerCase().normalize().replace(/^#/, "").replace(/\s+/g, "-");
 }
 
 /**
@@ -38,20 +33,13 @@ export function showCount(element, unread) {
   element.replaceChildren(`${unread}`, unit);
 }
 
-/**
- * Converts the server's reason for a refusal into a text for the user. The reasons from `channel.rs` are already readable;
- * Wingbeat's own reasons, such as `rate_limited`, are meant for programs.
- * @param {string} reason
- */
-function wordsOf(reason) {
-  if (/^(the message|a room's name) /.test(reason)) return reason.replace("room", "topic");
-  console.warn("the server has refused:", reason);
-  if (reason === "rate_limited") return "that was too fast, so please wait a moment";
-  return reason === "too many presences" ? "the topic is full" : "the server is not available at the moment";
-}
-
 export class Topic {
+  /** Contains the messages and, below them, the unsent ones. */
+  element = document.createElement("div");
   log = new Log();
+  outbox;
+  /** Whether the server has closed the channel, which then does not rejoin. */
+  isRemoved = false;
   people;
   typing;
   item = document.createElement("li");
@@ -60,10 +48,9 @@ export class Topic {
   #lostAt = 0;
   /** The `state` of the last `phx_history` event, and how many of the old messages that it announced are to come. */
   #past = { state: "", left: 0 };
-  /** Time, sender and text of each recent message, to recognise those that the server repeats. @type {string[]} */
-  #shown = [];
-  #entered = false;
-  /** The last reason why the server refused to let the user join again. Each reason is shown once. */
+  /** A key for each recent message, oldest first, to recognize those that the server repeats. @type {Set<string>} */
+  #shown = new Set();
+  /** The last reason why the server rejected a join. Each reason is shown once. */
   #refusal = "";
   #channel;
   #typed = new Typed();
@@ -79,28 +66,37 @@ export class Topic {
    * @param {(topic: Topic, mine: boolean) => void} handlers.received a message has arrived
    * @param {(topic: Topic) => void} handlers.typing somebody has started or stopped typing
    * @param {(topic: Topic, news: string) => void} handlers.news somebody has joined or left
-   * @param {(topic: Topic, reason: string) => void} handlers.refused the server refused the first join
+   * @param {(topic: Topic, reason: string) => void} handlers.refused the topic's name is invalid
+   * @param {() => void} handlers.changed the unsent messages have changed, or the user was removed
+   * @param {(text: string) => void} handlers.edit the user has taken a rejected message back
    * @param {(topic: Topic) => void} handlers.chosen the user has selected the topic
    * @param {(topic: Topic) => void} handlers.left the user has pressed the button to leave
    */
   constructor(name, socket, session, idle, handlers) {
     this.name = name;
     this.#drawItem(handlers);
-    this.#channel = socket.channel(`chat:${name}`, () => ({ away: idle.away }), { history: { last: LAST } });
+    this.#channel = socket.channel(`chat:${name}`, () => ({ away: idle.away }), { history: { last: MAX_MESSAGES } });
+    this.outbox = new Outbox(name, this.#channel, handlers);
+    this.element.className = "topic";
+    this.element.hidden = true;
+    this.element.append(this.log.element, this.outbox.element);
     this.typing = new Typing(() => handlers.typing(this));
     this.people = new People(this.#channel, session, {
       news: (news) => handlers.news(this, news),
       gone: (id) => this.typing.end(id),
     });
     this.#channel.on("typing", ({ from }) => {
-      if (!session.isMine(from.id)) this.typing.begin(from);
+      if (from?.name && !session.isMine(from.id)) this.typing.begin(from);
     });
     this.#channel.on("phx_history", (history) => this.#handleHistory(history));
-    this.#channel.on("broadcast", (chatMessage) => {
+    this.#channel.on("broadcast", (payload) => {
+      const chatMessage = readMessage(payload);
       const past = this.#past.left > 0 ? this.#past.state : "";
       if (past) this.#past.left -= 1;
-      if (this.#isKnown(chatMessage) && past === "gap") return;
       const mine = session.isMine(chatMessage.from.id);
+      if (mine && chatMessage.id) this.outbox.handleArrived(chatMessage.id);
+      // Two messages without an ID can be equal, so they only count as repeated in the replay after a gap.
+      if (this.#isKnown(chatMessage) && (chatMessage.id || past === "gap")) return;
       this.log.append(chatMessage, mine, past === "new");
       this.typing.end(chatMessage.from.id);
       // Messages from before the first join do not count as unread.
@@ -109,12 +105,17 @@ export class Topic {
     this.#channel.onError(() => {
       this.#lostAt ||= Date.now();
     });
+    this.#channel.onClose(() => {
+      this.isRemoved = true;
+      this.people.element.hidden = true;
+      handlers.changed();
+    });
     this.#channel
       .join()
       .receive("ok", () => this.#handleJoined())
       .receive("error", ({ reason }) => {
-        if (this.#entered) this.#handleRefused(reason);
-        else handlers.refused(this, wordsOf(reason));
+        if (/^a room's name /.test(reason) && this.outbox.count === 0) handlers.refused(this, wordsOf(reason));
+        else this.#handleRefused(reason);
       });
   }
 
@@ -129,26 +130,19 @@ export class Topic {
 
   /** @param {boolean} shown */
   show(shown) {
-    this.log.element.hidden = !shown;
-    this.people.element.hidden = !shown;
+    this.element.hidden = !shown;
+    this.people.element.hidden = !shown || this.isRemoved;
     this.#choose.setAttribute("aria-current", `${shown}`);
     if (!shown) return;
     this.unread = 0;
     this.log.scrollToEnd();
   }
 
-  /**
-   * Sends a message. Throws an error with a text for the user if the server does not accept it.
-   * @param {string} message
-   */
-  async say(message) {
+  /** @param {string} message */
+  say(message) {
     this.#typed.reset();
-    try {
-      await this.#channel.push("broadcast", { message }).answer();
-    } catch (answer) {
-      const { status, response } = /** @type {{status: string, response: {reason: string}}} */ (answer);
-      throw new Error(status === "timeout" ? "Not confirmed: the server did not answer." : `Not sent: ${wordsOf(response.reason)}.`);
-    }
+    this.outbox.add(message);
+    this.log.scrollToEnd();
   }
 
   /**
@@ -168,26 +162,28 @@ export class Topic {
     if (this.#channel.isJoined() || this.#channel.isJoining()) this.#channel.push("away", { away });
   }
 
+  /** Leaves the topic. Its unsent messages stay in the tab's storage. */
   leave() {
+    this.outbox.stop();
+    this.#channel.off("phx_close");
     this.#channel.leave();
     this.item.remove();
-    this.log.element.remove();
+    this.element.remove();
     this.people.element.remove();
   }
 
   /**
-   * The server refused to let the user join again. The topic stays open, because the channel tries again by itself.
+   * The server has rejected a join. The topic stays open, because the channel retries automatically.
    * @param {string} reason
    */
   #handleRefused(reason) {
     this.#lostAt ||= Date.now();
     if (reason === this.#refusal) return;
     this.#refusal = reason;
-    this.log.note(`The server did not let you join again: ${wordsOf(reason)}. The page will try again.`);
+    this.log.note(`The server did not let you join: ${wordsOf(reason)}. The page will try again.`);
   }
 
   #handleJoined() {
-    this.#entered = true;
     this.#refusal = "";
   }
 
@@ -212,10 +208,12 @@ export class Topic {
   }
 
   /** Whether the message was shown before. @param {import("./log.js").ChatMessage} chatMessage */
-  #isKnown({ message, from, at }) {
-    const key = `${at} ${from.id} ${message}`;
-    if (this.#shown.includes(key)) return true;
-    this.#shown = [...this.#shown.slice(1 - LAST), key];
+  #isKnown({ message, from, at, id }) {
+    const key = JSON.stringify(id ? [from.id, id] : [from.id, at, message]);
+    if (this.#shown.has(key)) return true;
+    this.#shown.add(key);
+    const [oldest = ""] = this.#shown;
+    if (this.#shown.size > 2 * MAX_MESSAGES) this.#shown.delete(oldest);
     return false;
   }
 

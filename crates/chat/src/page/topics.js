@@ -1,15 +1,21 @@
 // The joined topics, and the one that is shown.
 
+import { load, save, unsentKey } from "./saved.js";
 import { Topic } from "./topic.js";
 
 /** @typedef {import("./idle.js").Idle} Idle */
 /** @typedef {import("./session.js").Session} Session */
 /** @typedef {import("/wingbeat.js").Socket} Socket */
 
-/** The topic that opens if the URL contains none. */
-export const DEFAULT_TOPIC = "global";
+/** The topic that opens if the URL contains none, and the tab has saved none. */
+const DEFAULT_TOPIC = "global";
 /** The maximum number of joined topics. Users lose track long before the server's limit of 100 channels per socket. */
 const MAX_TOPICS = 20;
+
+/** Asks the user whether to discard unsent messages, if there are any. @param {number} count */
+export function mayDiscard(count) {
+  return count === 0 || confirm(`Discard ${count === 1 ? "a message that is" : `${count} messages that are`} not yet sent?`);
+}
 
 export class Topics {
   /** @type {Map<string, Topic>} */
@@ -29,11 +35,12 @@ export class Topics {
    * @param {HTMLElement} handlers.list the element for the names of the topics
    * @param {HTMLElement} handlers.logs the element for the messages
    * @param {HTMLElement} handlers.people the element for the members
-   * @param {(unread: number) => void} handlers.changed the number of unread messages has changed, or another topic is
-   * shown
+   * @param {(unread: number) => void} handlers.changed the number of unread messages or the state of a topic has
+   * changed, or another topic is shown
+   * @param {(text: string) => void} handlers.edit the user has taken a rejected message back
    * @param {() => void} handlers.typing somebody has started or stopped typing in the shown topic
    * @param {(news: string) => void} handlers.news somebody has joined or left the shown topic
-   * @param {(name: string, reason: string) => void} handlers.refused the server refused the first join of a topic
+   * @param {(name: string, reason: string) => void} handlers.refused the name of a topic is invalid
    * @param {() => void} handlers.left the user has left a topic, and its button was removed
    */
   constructor(socket, session, idle, handlers) {
@@ -41,6 +48,26 @@ export class Topics {
     this.#session = session;
     this.#idle = idle;
     this.#handlers = handlers;
+  }
+
+  /** The number of unsent messages in all topics. */
+  get unsent() {
+    return [...this.#topics.values()].reduce((sum, topic) => sum + topic.outbox.count, 0);
+  }
+
+  /** Joins the saved topics, and returns the name of the one to show. */
+  restore() {
+    for (const name of load("topics").split(" ").filter(Boolean)) this.#enter(name);
+    return load("shown") || DEFAULT_TOPIC;
+  }
+
+  /** Joins the shown topic again, after the user was removed from it. */
+  rejoin() {
+    if (!this.shown?.isRemoved) return;
+    const { name } = this.shown;
+    this.shown.leave();
+    this.#topics.delete(name);
+    this.open(name);
   }
 
   /**
@@ -52,6 +79,7 @@ export class Topics {
     const topic = this.#topics.get(name) ?? this.#enter(name);
     this.shown = topic;
     for (const other of this.#topics.values()) other.show(other === topic);
+    this.#save();
     this.#changed();
   }
 
@@ -88,15 +116,18 @@ export class Topics {
         this.#leave(topic);
         this.#handlers.refused(topic.name, reason);
       },
+      changed: () => this.#changed(),
+      edit: this.#handlers.edit,
       chosen: (topic) => this.open(topic.name),
       left: (topic) => {
+        if (!mayDiscard(topic.outbox.count)) return;
         this.#leave(topic);
         this.#handlers.left();
       },
     });
     this.#topics.set(name, topic);
     this.#handlers.list.append(topic.item);
-    this.#handlers.logs.append(topic.log.element);
+    this.#handlers.logs.append(topic.element);
     this.#handlers.people.append(topic.people.element);
     return topic;
   }
@@ -104,12 +135,20 @@ export class Topics {
   /** @param {Topic} topic */
   #leave(topic) {
     topic.leave();
+    sessionStorage.removeItem(unsentKey(topic.name));
     this.#topics.delete(topic.name);
-    if (this.shown !== topic) return this.#changed();
-    const [next] = this.#topics.keys();
-    this.shown = null;
-    if (next !== undefined) this.open(next);
-    else this.#changed();
+    if (this.shown === topic) {
+      const [next] = this.#topics.keys();
+      if (next !== undefined) return this.open(next);
+      this.shown = null;
+    }
+    this.#save();
+    this.#changed();
+  }
+
+  #save() {
+    save("topics", [...this.#topics.keys()].join(" "));
+    save("shown", this.shown?.name ?? "");
   }
 
   /**
