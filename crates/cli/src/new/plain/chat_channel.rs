@@ -14,14 +14,18 @@ pub struct ChatChannel;
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
 pub enum ChatEvent {
     Ping(Value),
-    Shout { message: String },
+    Shout { id: String, message: String },
 }
 
 /// The events that the server sends, with their payloads.
 #[derive(Serialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
 enum Heard {
-    Shout { from: String, message: String },
+    Shout {
+        id: String,
+        from: String,
+        message: String,
+    },
 }
 
 impl Channel for ChatChannel {
@@ -45,12 +49,23 @@ impl Channel for ChatChannel {
             // Replies to the client.
             ChatEvent::Ping(payload) => Outcome::ok(payload),
             // Broadcasts to everyone in the topic.
-            ChatEvent::Shout { message } => {
-                let from = cx.socket().user.name.clone();
-                cx.broadcast_event(Heard::Shout { from, message });
-                Outcome::NoReply
-            }
+            ChatEvent::Shout { id, message } => shout(&id, message, cx),
         }
+    }
+}
+
+/// The page sends a message again if it gets no reply, so this ignores an ID that it has seen.
+fn shout(id: &str, message: String, cx: &Context<ChatChannel>) -> Outcome {
+    let name = &cx.socket().user.name;
+    let shout = Heard::Shout {
+        id: id.to_owned(),
+        from: name.clone(),
+        message,
+    };
+    let send = || cx.endpoint().broadcast_event(cx.topic().clone(), shout);
+    match cx.state().once(name, id, send) {
+        Ok(()) => Outcome::ok(json!({})),
+        Err(error) => Outcome::reason(error),
     }
 }
 
@@ -63,7 +78,7 @@ fn is_authorized(user: &User, subtopic: &str) -> bool {
 mod tests {
     use wingbeat::prelude::*;
     use wingbeat::testing::{
-        TestEndpoint, TestSocket, assert_broadcast, assert_push, assert_reply,
+        TestEndpoint, TestSocket, assert_broadcast, assert_push, assert_reply, refute_push,
     };
 
     use crate::user_socket::{self, User, UserSocket};
@@ -115,19 +130,32 @@ mod tests {
             .await
             .unwrap();
         let (_, bobs) = bob.join("chat:lobby", json!({})).await.unwrap();
-        adas.push("shout", json!({ "message": "good evening" }));
+        adas.push("shout", json!({ "id": "1", "message": "good evening" }));
         assert_broadcast!(adas, "shout", { "from": "ada", "message": "good evening" });
         assert_push!(adas, "shout", { "from": "ada" });
         assert_push!(bobs, "shout", { "from": "ada", "message": "good evening" });
     }
 
     #[tokio::test(start_paused = true)]
+    async fn a_retry_is_confirmed_but_not_heard_again() {
+        let ada = connect(&endpoint(), "ada").await;
+        let (_, lobby) = ada.join("chat:lobby", json!({})).await.unwrap();
+        for id in ["1", "1", "2"] {
+            let shout = lobby.push("shout", json!({ "id": id, "message": "hello" }));
+            assert_reply!(lobby, shout, "ok");
+        }
+        assert_push!(lobby, "shout", { "id": "1" });
+        assert_push!(lobby, "shout", { "id": "2" });
+        refute_push!(lobby, "shout");
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn a_wrong_payload_is_answered_with_an_error() {
         let ada = connect(&endpoint(), "ada").await;
         let (_, lobby) = ada.join("chat:lobby", json!({})).await.unwrap();
-        let shout = lobby.push("shout", json!({ "message": 5 }));
+        let shout = lobby.push("shout", json!({ "id": "1", "message": 5 }));
         assert_reply!(lobby, shout, "error", { "reason": "invalid payload", "field": "message" });
-        lobby.push("shout", json!({ "message": "still here" }));
+        lobby.push("shout", json!({ "id": "2", "message": "still here" }));
         assert_push!(lobby, "shout", { "message": "still here" });
     }
 }

@@ -7,8 +7,9 @@ mod page;
 {{typescript}}mod types;
 mod user_socket;
 
-{{typescript}}use wingbeat::LongPollOptions;
 use wingbeat::prelude::*;
+{{plain}}use wingbeat::{History, RecentIds};
+{{typescript}}use wingbeat::{History, LongPollOptions, RecentIds};
 
 use user_socket::UserSocket;
 
@@ -27,7 +28,7 @@ async fn main() -> Result<(), Error> {
 }
 
 /// Configures the socket for both the server and the tests.
-fn endpoint(config: Config) -> Endpoint {
+fn endpoint(config: Config) -> Endpoint<RecentIds> {
     let options = MountOptions::new()
 {{typescript}}        // Serves browsers whose network blocks WebSockets.
 {{typescript}}        .with_longpoll(LongPollOptions::new())
@@ -35,5 +36,9 @@ fn endpoint(config: Config) -> Endpoint {
         .with_told_refusals(true)
         // Replies to a malformed payload with an error instead of closing the channel.
         .with_payload_errors(true);
-    Endpoint::new(config).socket_with::<UserSocket>("/socket", options)
+    Endpoint::new(config)
+        .with_state(RecentIds::new())
+        // Keeps recent messages for clients that reload or reconnect.
+        .with_history("chat:*", History::new())
+        .socket_with::<UserSocket>("/socket", options)
 }

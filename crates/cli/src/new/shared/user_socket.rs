@@ -3,6 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
+use wingbeat::RecentIds;
 use wingbeat::prelude::*;
 use wingbeat::token::{SignError, SignOptions, Tokens, VerifyOptions};
 
@@ -26,7 +27,7 @@ pub struct UserSocket {
 }
 
 impl Socket for UserSocket {
-    type State = ();
+    type State = RecentIds;
 
     fn channels(routes: &mut Routes<Self>) {
 {{plain}}        routes.channel::<ChatChannel>("chat:*");
@@ -36,7 +37,7 @@ impl Socket for UserSocket {
     }
 
     /// Rejects clients without a valid token.
-    async fn connect(params: &Params, cx: &ConnectInfo<()>) -> Result<Self, Refusal> {
+    async fn connect(params: &Params, cx: &ConnectInfo<RecentIds>) -> Result<Self, Refusal> {
         let tokens = cx.tokens();
         let token = tokens.verify_dated(SALT, params.get("token"), VerifyOptions::DEFAULT)?;
         Ok(Self {

@@ -24,7 +24,7 @@ struct Welcome {
 #[derive(Deserialize, JsonSchema)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
 pub enum ChatEvent {
-    Shout { message: String },
+    Shout { id: String, message: String },
 }
 
 /// The reply to a shout.
@@ -38,7 +38,11 @@ struct Sent {
 #[derive(Serialize, JsonSchema)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
 enum Heard {
-    Shout { from: String, message: String },
+    Shout {
+        id: String,
+        from: String,
+        message: String,
+    },
 }
 
 /// The presence of a user in one window.
@@ -81,13 +85,24 @@ impl Channel for ChatChannel {
 
     async fn handle_in(&mut self, event: ChatEvent, cx: &mut Context<Self>) -> Outcome {
         match event {
-            ChatEvent::Shout { message } => {
-                let from = cx.socket().user.name.clone();
-                cx.broadcast_event(Heard::Shout { from, message });
-                let listeners = cx.presence_count().keys.saturating_sub(1);
-                Outcome::ok(Sent { listeners })
-            }
+            ChatEvent::Shout { id, message } => shout(&id, message, cx),
         }
+    }
+}
+
+/// The page sends a message again if it gets no reply, so this ignores an ID that it has seen.
+fn shout(id: &str, message: String, cx: &Context<ChatChannel>) -> Outcome {
+    let name = &cx.socket().user.name;
+    let shout = Heard::Shout {
+        id: id.to_owned(),
+        from: name.clone(),
+        message,
+    };
+    let send = || cx.endpoint().broadcast_event(cx.topic().clone(), shout);
+    let listeners = cx.presence_count().keys.saturating_sub(1);
+    match cx.state().once(name, id, send) {
+        Ok(()) => Outcome::ok(Sent { listeners }),
+        Err(error) => Outcome::reason(error),
     }
 }
 
@@ -99,7 +114,9 @@ fn is_authorized(user: &User, subtopic: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use wingbeat::prelude::*;
-    use wingbeat::testing::{TestEndpoint, TestPresence, TestSocket, assert_push, assert_reply};
+    use wingbeat::testing::{
+        TestEndpoint, TestPresence, TestSocket, assert_push, assert_reply, refute_push,
+    };
 
     use crate::user_socket::{self, User, UserSocket};
 
@@ -142,18 +159,31 @@ mod tests {
         let both = |people: &TestPresence| people.keys().eq(["ada", "bob"]);
         TestPresence::new(&adas).wait_for("both", both).await;
 
-        let shout = adas.push("shout", json!({ "message": "good evening" }));
+        let shout = adas.push("shout", json!({ "id": "1", "message": "good evening" }));
         assert_reply!(adas, shout, "ok", { "listeners": 1 });
         assert_push!(bobs, "shout", { "from": "ada", "message": "good evening" });
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_retry_is_confirmed_but_not_heard_again() {
+        let ada = connect(&endpoint(), "ada").await;
+        let (_, lobby) = ada.join("chat:lobby", json!({})).await.unwrap();
+        for id in ["1", "1", "2"] {
+            let shout = lobby.push("shout", json!({ "id": id, "message": "hello" }));
+            assert_reply!(lobby, shout, "ok");
+        }
+        assert_push!(lobby, "shout", { "id": "1" });
+        assert_push!(lobby, "shout", { "id": "2" });
+        refute_push!(lobby, "shout");
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_wrong_payload_is_answered_with_an_error() {
         let ada = connect(&endpoint(), "ada").await;
         let (_, lobby) = ada.join("chat:lobby", json!({})).await.unwrap();
-        let shout = lobby.push("shout", json!({ "message": 5 }));
+        let shout = lobby.push("shout", json!({ "id": "1", "message": 5 }));
         assert_reply!(lobby, shout, "error", { "reason": "invalid payload", "field": "message" });
-        lobby.push("shout", json!({ "message": "still here" }));
+        lobby.push("shout", json!({ "id": "2", "message": "still here" }));
         assert_push!(lobby, "shout", { "message": "still here" });
     }
 }

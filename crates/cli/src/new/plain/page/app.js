@@ -1,11 +1,12 @@
 // Shows a login form, then the lobby.
 
-import { Socket } from "/wingbeat.js";
+import { SendQueue, Socket } from "/wingbeat.js";
 
 const find = (id) => document.getElementById(id);
 
-/** The socket, while a user is logged in. */
+/** The socket and the queue of unsent messages, while a user is logged in. */
 let socket = null;
+let queue = null;
 
 function showStatus(text, isConnected = false) {
   find("status").textContent = text;
@@ -38,9 +39,10 @@ async function login(name) {
 function logout(reason) {
   const left = socket;
   socket = null;
+  queue.stop();
   left.disconnect();
   sessionStorage.removeItem("token");
-  find("messages").replaceChildren();
+  for (const id of ["messages", "unsent"]) find(id).replaceChildren();
   showLogin(reason);
 }
 
@@ -61,44 +63,93 @@ function enter() {
   });
   socket = opened;
 
-  let ownName;
-  const lobby = socket.channel("chat:lobby");
-  lobby.on("shout", ({ from, message }) => showMessage(from, message, from === ownName));
+  const ownName = sessionStorage.getItem("name");
+  const lobby = socket.channel("chat:lobby", {}, { history: { last: 100 } });
+
+  // A restarted server can repeat a message, so show each ID of a user only once.
+  const shown = new Set();
+  function handleShout({ id, from, message }) {
+    const key = JSON.stringify([from, id]);
+    if (from === ownName) queue.remove(id);
+    if (!shown.has(key)) showMessage(from, message, from === ownName);
+    shown.add(key);
+  }
+
+  // The queue gives each message an ID, and retries until the server confirms or rejects it.
+  queue = new SendQueue((shout) => lobby.push("shout", shout), {
+    storageKey: `unsent:${ownName}`,
+    onChange: showUnsent,
+    onSent: (shout) => handleShout({ ...shout, from: ownName }),
+  });
+
+  lobby.on("shout", handleShout);
+  lobby.onLoad((reason) => {
+    if (reason === "gap") showGap();
+  });
   lobby
     .join()
     .receive("ok", ({ name }) => {
-      ownName = name;
+      find("message").placeholder = `Write as ${name}`;
       showStatus("Connected", true);
     })
     .receive("error", ({ reason }) => {
-      console.warn("the server has refused the join:", reason);
+      console.warn("the server has rejected the join:", reason);
       showStatus("The lobby is not available. Trying again");
     });
 
   find("shout").onsubmit = (event) => {
     event.preventDefault();
-    lobby.push("shout", { message: find("message").value });
+    const message = find("message").value.trim();
+    if (message === "") return;
+    queue.add({ message });
     find("message").value = "";
+    find("message").focus();
   };
   socket.connect();
 }
 
-function showMessage(from, message, isOwn) {
+function createLine(heading, message) {
   const line = document.createElement("p");
-  const [name, text] = [document.createElement("b"), document.createElement("span")];
-  name.textContent = from;
-  text.textContent = message;
+  line.append(Object.assign(document.createElement("b"), { textContent: heading }));
+  line.append(Object.assign(document.createElement("span"), { textContent: message }));
+  return line;
+}
+
+function createButton(textContent, onclick) {
+  return Object.assign(document.createElement("button"), { textContent, onclick });
+}
+
+function showMessage(from, message, isOwn) {
+  const line = createLine(from, message);
   line.classList.toggle("own", isOwn);
-  line.append(name, text);
   find("messages").append(line);
   line.scrollIntoView({ block: "nearest" });
+}
+
+function showGap() {
+  find("messages").append(Object.assign(document.createElement("small"), { textContent: "Some messages may be missing here." }));
+}
+
+function showUnsent(unsent) {
+  const lines = unsent.map(({ message: shout, status, error }) => {
+    if (status !== "rejected") return createLine("Sending…", shout.message);
+    const line = createLine(`Not sent: ${error.reason}`, shout.message);
+    line.append(createButton("Send again", () => queue.add(shout)), " ");
+    line.append(createButton("Discard", () => queue.remove(shout.id)));
+    return line;
+  });
+  find("unsent").replaceChildren(...lines);
+  lines.at(-1)?.scrollIntoView({ block: "nearest" });
 }
 
 find("login").addEventListener("submit", async (event) => {
   event.preventDefault();
   try {
-    const token = await login(find("name").value);
+    const name = find("name").value;
+    const token = await login(name);
     if (socket) return; // the form was submitted twice and the other login finished first
+    if (name !== sessionStorage.getItem("name")) find("message").value = ""; // the draft of another user
+    sessionStorage.setItem("name", name);
     sessionStorage.setItem("token", token);
     enter();
   } catch (error) {
@@ -107,5 +158,6 @@ find("login").addEventListener("submit", async (event) => {
 });
 find("logout").addEventListener("click", () => logout());
 
+find("loading").hidden = true;
 if (sessionStorage.getItem("token")) enter();
 else showLogin();

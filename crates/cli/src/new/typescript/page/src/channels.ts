@@ -14,6 +14,7 @@ export interface ChatTopic {
   push: {
     shout: {
       payload: {
+        id: string;
         message: string;
       };
       ok: Sent;
@@ -24,6 +25,7 @@ export interface ChatTopic {
   on: {
     shout: {
       from: string;
+      id: string;
       message: string;
     };
   };

@@ -1,15 +1,18 @@
 // Shows a login form, then the lobby. Event and payload types are generated from the server's Rust code.
 
-import { Presence, Socket } from "wingbeat";
+import { Presence, SendQueue, Socket } from "wingbeat";
 
-import type { Routes } from "./channels.ts";
+import type { ChatTopic, Routes } from "./channels.ts";
 import { login } from "./login.ts";
 import * as view from "./view.ts";
 
-/** The socket, while a user is logged in. */
-let socket: Socket<Routes> | null = null;
+type ShoutPush = ChatTopic["push"]["shout"]["payload"];
 
-function enter(token: string) {
+/** The socket and the queue of unsent messages, while a user is logged in. */
+let socket: Socket<Routes> | null = null;
+let queue: SendQueue<{ message: string }> | null = null;
+
+function enter(token: string, name: string) {
   view.showChat();
   view.showStatus("Connecting");
   const opened = new Socket<Routes>("/socket", { params: { token }, longPollFallbackMs: 2500 });
@@ -22,14 +25,35 @@ function enter(token: string) {
     else view.showStatus("Reconnecting");
   });
   socket = opened;
-  joinLobby(opened);
+  queue = joinLobby(opened, name);
   opened.connect();
 }
 
-function joinLobby(socket: Socket<Routes>) {
-  const lobby = socket.channel("chat:lobby");
-  let ownName = "";
-  lobby.on("shout", (shout) => view.showMessage(shout.from, shout.message, shout.from === ownName));
+function joinLobby(socket: Socket<Routes>, ownName: string) {
+  const lobby = socket.channel("chat:lobby", {}, { history: { last: 100 } });
+
+  // A restarted server can repeat a message, so show each ID of a user only once.
+  const shown = new Set<string>();
+  function showOnce(name: string, { id, message }: ShoutPush) {
+    const key = JSON.stringify([name, id]);
+    if (name === ownName) queue.remove(id);
+    if (!shown.has(key)) view.showMessage(name, message, name === ownName);
+    shown.add(key);
+  }
+
+  // The queue gives each message an ID, and retries until the server confirms or rejects it.
+  const send = (shout: ShoutPush) =>
+    lobby.push("shout", shout).receive("ok", ({ listeners }) => view.showAlone(listeners === 0));
+  const queue: SendQueue<{ message: string }> = new SendQueue(send, {
+    storageKey: `unsent:${ownName}`,
+    onChange: () => view.showUnsent(queue),
+    onSent: (shout) => showOnce(ownName, shout),
+  });
+
+  lobby.on("shout", (shout) => showOnce(shout.from, shout));
+  lobby.onLoad((reason) => {
+    if (reason === "gap") view.showGap();
+  });
 
   const presence = new Presence(lobby);
   presence.onSync(() => {
@@ -39,37 +63,35 @@ function joinLobby(socket: Socket<Routes>) {
       return { name, since: new Date(since * 1000) };
     });
     view.showPeople(people);
-    if (people.length > 1) view.showNote("");
+    if (people.length > 1) view.showAlone(false);
   });
 
   lobby
     .join()
     .receive("ok", ({ name }) => {
-      ownName = name;
+      view.messageInput.placeholder = `Write as ${name}`;
       view.showStatus("Connected", true);
     })
     .receive("error", ({ reason }) => {
-      console.warn("the server has refused the join:", reason);
+      console.warn("the server has rejected the join:", reason);
       view.showStatus("The lobby is not available. Trying again");
     });
 
   view.shoutForm.onsubmit = (event) => {
     event.preventDefault();
-    lobby
-      .push("shout", { message: view.messageInput.value })
-      .receive("ok", ({ listeners }) => view.showNote(listeners === 0 ? "Nobody else is here." : ""))
-      .receive("error", ({ reason }) => {
-        console.warn("the server has refused the message:", reason);
-        view.showNote("Your message was not sent. Please try again.");
-      })
-      .receive("timeout", () => view.showNote("The server has not confirmed your message."));
+    const message = view.messageInput.value.trim();
+    if (message === "") return;
+    queue.add({ message });
     view.messageInput.value = "";
+    view.messageInput.focus();
   };
+  return queue;
 }
 
 function logout(reason?: string) {
   const left = socket;
   socket = null;
+  queue?.stop();
   left?.disconnect();
   sessionStorage.removeItem("token");
   view.showLogin(reason);
@@ -78,10 +100,13 @@ function logout(reason?: string) {
 view.loginForm.addEventListener("submit", async (event) => {
   event.preventDefault();
   try {
-    const token = await login(view.nameInput.value);
+    const name = view.nameInput.value;
+    const token = await login(name);
     if (socket) return; // the form was submitted twice and the other login finished first
+    if (name !== sessionStorage.getItem("name")) view.messageInput.value = ""; // the draft of another user
+    sessionStorage.setItem("name", name);
     sessionStorage.setItem("token", token);
-    enter(token);
+    enter(token, name);
   } catch (error) {
     if (!socket) view.showLogin(error instanceof Error ? error.message : String(error));
   }
@@ -89,5 +114,5 @@ view.loginForm.addEventListener("submit", async (event) => {
 view.logoutButton.addEventListener("click", () => logout());
 
 const token = sessionStorage.getItem("token");
-if (token) enter(token);
+if (token) enter(token, sessionStorage.getItem("name") ?? "");
 else view.showLogin();
