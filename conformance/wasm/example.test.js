@@ -45,6 +45,18 @@ test("two pages of the example see each other's messages, also after a lost conn
   await checkUserText(ann, shout, { maxLength: 200 });
 });
 
+test("the example shows a message as unconfirmed until it comes back", limit, async (t) => {
+  const relay = await FaultyProxy.start(app.port, t);
+  const ann = await openExample(t, relay.address);
+  relay.stall();
+  await ann.getByLabel("Message").fill("Anybody?");
+  await ann.getByRole("button").click();
+  await ann.locator("#unconfirmed").getByText("Anybody?").waitFor();
+  relay.restore();
+  await ann.locator("#shouts").getByText("Anybody?").waitFor();
+  assert.equal(await ann.locator("#unconfirmed li").count(), 0);
+});
+
 test("the example is as small as the guide says", async (t) => {
   const guide = String(await read("../../docs/guide/channels-client.md"));
   const promised = Number(/less than (\d+) KiB with `gzip -9`/.exec(guide)?.[1]);

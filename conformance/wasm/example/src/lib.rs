@@ -2,6 +2,8 @@
 
 mod events;
 
+use std::iter;
+
 use wasm_bindgen::prelude::*;
 use web_sys::{Document, Element, Event, HtmlInputElement};
 use wingbeat_channels_client::Channel;
@@ -16,7 +18,8 @@ pub async fn run(url: &str) -> Result<(), JsValue> {
     let socket = wingbeat_channels_client::connect(url).map_err(JsError::from)?;
     let channel = socket.channel("room:lobby", json!({}));
     show_status(&channel, find(&document, "status")?);
-    send_input(channel.clone(), &document)?;
+    let unconfirmed = find(&document, "unconfirmed")?;
+    send_input(channel.clone(), document.clone(), unconfirmed.clone())?;
 
     let list = find(&document, "shouts")?;
     let mut events = channel.events::<ChatEvent>();
@@ -26,7 +29,12 @@ pub async fn run(url: &str) -> Result<(), JsValue> {
             Ok(ChatEvent::Shout(Shout { text })) => text,
             Err(error) => explain(error, "A message is missing here.").to_owned(),
         };
-        list.append_child(&document.create_element("li")?.into())?.set_text_content(Some(&text));
+        // The broadcast of a message confirms it.
+        let mut lines = iter::successors(unconfirmed.first_element_child(), Element::next_element_sibling);
+        if let Some(line) = lines.find(|line| line.text_content().as_ref() == Some(&text)) {
+            line.remove();
+        }
+        add_line(&document, &list, &text)?;
     }
     Ok(())
 }
@@ -47,14 +55,22 @@ fn explain(error: impl ToString, words: &'static str) -> &'static str {
     words
 }
 
-fn send_input(channel: Channel, document: &Document) -> Result<(), JsValue> {
-    let input: HtmlInputElement = find(document, "text")?.dyn_into()?;
+/// A push can be lost with its connection, so its text stays in the list `unconfirmed` until it comes back.
+fn send_input(channel: Channel, document: Document, unconfirmed: Element) -> Result<(), JsValue> {
+    let input: HtmlInputElement = find(&document, "text")?.dyn_into()?;
+    let form = find(&document, "form")?;
     let submit = Closure::<dyn FnMut(Event)>::new(move |event: Event| {
         event.prevent_default();
+        add_line(&document, &unconfirmed, &input.value()).unwrap_throw();
         channel.push_event(ChatEvent::Shout(Shout { text: input.value() }));
         input.set_value("");
     });
-    find(document, "form")?.add_event_listener_with_callback("submit", submit.into_js_value().unchecked_ref())
+    form.add_event_listener_with_callback("submit", submit.into_js_value().unchecked_ref())
+}
+
+fn add_line(document: &Document, list: &Element, text: &str) -> Result<(), JsValue> {
+    list.append_child(&document.create_element("li")?.into())?.set_text_content(Some(text));
+    Ok(())
 }
 
 fn find(document: &Document, id: &str) -> Result<Element, JsValue> {

@@ -213,7 +213,7 @@ function showTopic(unread) {
   showCount(find("menu-unread"), unread);
   showTyping();
   document.title = `${unread ? `(${unread}) ` : ""}${topic ?? "No topic"} · Wingbeat`;
-  if (!isOther) return;
+  if (!isOther || !topics) return;
   showNews("");
   history.replaceState(null, "", topic ? `#${new URLSearchParams({ room: topic })}` : location.pathname + location.search);
   if (topic === undefined || !side.classList.contains("open")) return;

@@ -31,7 +31,7 @@ impl Channel for Chat {
 
     async fn handle_in(&mut self, event: RawEvent, cx: &mut Context<Self>) -> Outcome {
         match cx.try_broadcast("shout", event.payload) {
-            Ok(()) => Outcome::NoReply,
+            Ok(()) => Outcome::ok(json!({})),
             Err(error) => Outcome::reason(error),
         }
     }
