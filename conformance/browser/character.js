@@ -61,7 +61,7 @@ export class Character {
 
   /** Opens another tab for the same character. Like a duplicated tab, it has the token. */
   async another() {
-    const token = await this.page.evaluate(() => sessionStorage.getItem("wingbeat.token"));
+    const token = await this.token();
     const tab = new Character(await this.page.context().newPage());
     await tab.page.goto(`${new URL(this.page.url()).origin}/#token=${token}`);
     await tab.connected();
@@ -91,6 +91,38 @@ export class Character {
 
   get log() {
     return this.page.getByRole("log", { name: "Messages" });
+  }
+
+  /** The list of the shown topic's unsent messages. */
+  get unsent() {
+    return this.page.getByRole("list", { name: "Unsent" });
+  }
+
+  token() {
+    return this.page.evaluate(() => sessionStorage.getItem("wingbeat.token"));
+  }
+
+  /** Logs out, and waits for the login form. */
+  async logOut() {
+    await this.page.getByRole("button", { name: "Log out" }).click();
+    await this.name.waitFor();
+  }
+
+  /** Opens another topic. @param {string} name */
+  async join(name) {
+    await this.page.getByLabel("Another topic").fill(name);
+    await this.page.keyboard.press("Enter");
+    await this.page.getByRole("heading", { name, exact: true }).waitFor();
+  }
+
+  /** Returns the names of the joined topics. */
+  topics() {
+    return this.page.locator("#topics .name").allTextContents();
+  }
+
+  /** Returns the texts of the shown topic's messages. */
+  texts() {
+    return this.log.locator(".said .text").allTextContents();
   }
 
   /** @param {string} name */

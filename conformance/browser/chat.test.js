@@ -268,13 +268,12 @@ test("who floods a topic is refused, and the topic is not", async (t) => {
 
 test("names and messages have limits, and say so", async (t) => {
   const { ada } = await twoCharacters(t);
-  // Remove the limit of the input field, to test the limit of the server.
-  await ada.message.evaluate((field) => field.removeAttribute("maxlength"));
   const long = "x".repeat(1001);
   await ada.say(long);
   await ada.page.getByRole("alert").getByText(/Not sent: .*1000/).waitFor();
   assert.equal(await ada.message.inputValue(), long, "what was typed is not lost");
-  await ada.page.getByRole("button", { name: "Log out" }).click();
+  await ada.logOut();
+  // Remove the limit of the input field, to test the limit of the server.
   await ada.name.evaluate((field) => field.removeAttribute("maxlength"));
   await ada.name.fill("n".repeat(25));
   await ada.page.getByRole("button", { name: "Enter" }).click();
@@ -282,6 +281,8 @@ test("names and messages have limits, and say so", async (t) => {
   await ada.name.fill("  ");
   await ada.page.getByRole("button", { name: "Enter" }).click();
   await ada.page.getByRole("alert").getByText(/enter your name/).waitFor();
+  await ada.logIn("\u200d");
+  await ada.page.getByRole("alert").getByText(/invisible/).waitFor();
   await ada.enter("Ada again");
   await ada.say("Short.");
   await ada.reads("Short.");

@@ -6,7 +6,9 @@ import { fileURLToPath } from "node:url";
 
 import { chromiumForFile } from "../kit/chromium.js";
 import { Program } from "../kit/program.js";
+import { FaultyProxy } from "../kit/proxy.js";
 import { checkField, checkUserText } from "../kit/text.js";
+import { limit } from "../kit/wait.js";
 import { Character, NARROW } from "./character.js";
 
 const inProject = (/** @type {string} */ path) => fileURLToPath(new URL(`../../${path}`, import.meta.url));
@@ -14,8 +16,29 @@ const HELLO = process.env.HELLO_EXAMPLE ?? inProject("target/debug/examples/hell
 
 const browser = await chromiumForFile();
 
+/** @param {import("node:test").TestContext} t */
+const start = (t) => Program.start([HELLO], { t, env: { PORT: "0" }, isQuiet: true, listening: /listening address=(\S+)/ });
+
+test("the page shows the text of a message that the server has not confirmed, and only of that", async (t) => {
+  const proxy = await FaultyProxy.start((await start(t)).url, t);
+  const { page, message } = await Character.arrive(browser, `http://${proxy.address}`);
+  await message.fill("Heard");
+  await message.press("Enter");
+  await page.getByText("Heard").waitFor();
+  // The reply to a message precedes the broadcast of the next one.
+  await message.fill("Next");
+  await message.press("Enter");
+  await page.getByText("Next").waitFor();
+  proxy.silence();
+  await message.fill("Lost");
+  await message.press("Enter");
+  await page.clock.fastForward(limit.timeout);
+  await page.getByText("Not confirmed: Lost").waitFor();
+  assert.equal(await page.getByText("Not confirmed: Heard").count(), 0);
+});
+
 test("two windows read each other's messages", async (t) => {
-  const { url } = await Program.start([HELLO], { t, env: { PORT: "0" }, isQuiet: true, listening: /listening address=(\S+)/ });
+  const { url } = await start(t);
   const shout = async (/** @type {Character} */ speaker, /** @type {string} */ text) => {
     await speaker.message.fill(text);
     await speaker.message.press("Enter");

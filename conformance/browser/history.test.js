@@ -24,9 +24,6 @@ async function start(t) {
   return { url: server.url, metrics, proxy: await FaultyProxy.start(server.port, t) };
 }
 
-/** Returns the texts of all messages on the page. @param {Character} reader */
-const texts = async (reader) => (await reader.lines()).map(({ text }) => text);
-
 /**
  * @param {Character} character the sender; the messages do not go through the form of its page, which is slower
  * @param {string[]} messages
@@ -63,7 +60,7 @@ test("who was offline reads all that others wrote, once and in order", async (t)
   await ada.reads("missed 24");
   await bert.say("After.");
   await ada.reads("After.");
-  assert.deepEqual(await texts(ada), ["Before.", ...missed, "After."]);
+  assert.deepEqual(await ada.texts(), ["Before.", ...missed, "After."]);
   assert.equal(await ada.log.locator("li.note").count(), 0, "nothing is missing, so nothing is said of it");
 
   const figures = await (await fetch(metrics)).text();

@@ -80,9 +80,8 @@ test("one with several tabs is one, and gone when the last of them is closed", a
   await tab.seesNumber(2);
   assert.deepEqual(await tab.people(), ["Bert you", "Ada"]);
   assert.deepEqual(await ada.people(), ["Ada you", "Bert"]);
-  await bert.page.getByRole("button", { name: "Log out" }).click();
-  await bert.name.waitFor();
-  // If the logout had removed Bert from the list, Ada's page would show that before this message.
+  await bert.page.getByRole("button", { name: "Leave global" }).click();
+  // If that had removed Bert from the list, Ada's page would show that before this message.
   await tab.say("Still here.");
   await ada.reads("Still here.");
   assert.deepEqual(await ada.people(), ["Ada you", "Bert"]);

@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { holdAddress } from "../kit/port.js";
 import { Program } from "../kit/program.js";
 
-const CHAT = process.env.WINGBEAT_CHAT ?? fileURLToPath(new URL("../../target/debug/wingbeat-chat", import.meta.url));
+export const CHAT = process.env.WINGBEAT_CHAT ?? fileURLToPath(new URL("../../target/debug/wingbeat-chat", import.meta.url));
 const SECRET = "a secret of the tests, long enough to be taken, and known to nobody else in this world";
 
 /** The server refuses settings that it does not know, such as the variables that name programs for the tests. */

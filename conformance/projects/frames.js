@@ -4,7 +4,7 @@
 /** @typedef {{kind: string, type: string, value: unknown}} Value `type` is TypeScript that needs `Frames.IMPORTS` */
 
 /** Events that the protocol defines completely. */
-const UNTYPED = ["phx_close", "phx_error"];
+const UNTYPED = ["phx_close", "phx_error", "phx_history"];
 
 export class Frames {
   static IMPORTS = 'import type { ChatTopic } from "./channels.ts";';

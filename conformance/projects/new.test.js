@@ -46,7 +46,7 @@ test("ch_x7_a_new_project runs: two people talk, and a restart of the server kee
   await say(bob, "Here I am.");
   await reads(ada, "Here I am.");
   await ada.reload();
-  await shows(ada, "Connected");
+  await reads(ada, "Here I am.");
 
   // With another secret the tokens are invalid. The page says so, and users can enter again.
   await program.stop();
@@ -101,6 +101,27 @@ if (process.env.ONLY !== "talk") {
     });
   }
 
+  test("a rejected message keeps its text until the user sends it again or discards it", async (t) => {
+    const ada = await open(await Project.start(t, FOLDER));
+    let rejections = 2;
+    await ada.routeWebSocket(/\/socket\//, (route) => {
+      const server = route.connectToServer();
+      // The server rejects an empty ID.
+      const spoil = (/** @type {string} */ frame) => frame.replace(/"id":"\w+"/, (id) => (rejections-- > 0 ? '"id":""' : id));
+      route.onMessage((frame) => server.send(spoil(String(frame))));
+    });
+    await ada.reload();
+    await enter(ada, "Ada");
+    for (const text of ["Kept", "Dropped", "Accepted"]) await say(ada, text);
+    await reads(ada, "Accepted");
+    const rejected = ada.locator("#unsent p", { hasText: "Not sent" });
+    await checkLook(ada, "rejected");
+    await rejected.filter({ hasText: "Dropped" }).getByRole("button", { name: "Discard" }).click();
+    await rejected.getByRole("button", { name: "Send again" }).click();
+    await reads(ada, "Kept");
+    assert.deepEqual(await ada.locator("#messages span, #unsent span").allTextContents(), ["Accepted", "Kept"]);
+  });
+
   test("messages and names have their own direction, and stay in their place", async (t) => {
     const program = await Project.start(t, FOLDER);
     const [ada, bob] = [await open(program, { viewport: NARROW }), await open(program)];
@@ -135,8 +156,9 @@ if (process.env.ONLY !== "talk") {
         await Promise.all([shows(ada, "Connected"), shows(bob, "Connected")]);
         await say(bob, "Good evening! Is the kettle on?");
         await say(ada, "It is. Come in, and bring the others: there is tea for everybody, and the last of the cake.");
-        await say(bob, `https://example.org/${"a-very-long-address-".repeat(5)}`);
-        await ada.getByRole("log").getByText(/example\.org/).waitFor();
+        const address = `https://example.org/${size}/${colorScheme}/${"a-very-long-address-".repeat(5)}`;
+        await say(bob, address);
+        await reads(ada, address);
         await check("talk");
       }
     }

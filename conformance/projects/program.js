@@ -64,7 +64,8 @@ export class Project {
     await page.route("**/login", answer, { times: 1 });
   }
 
-  async stop() {
-    await this.#program?.stop();
+  /** @param {NodeJS.Signals} [signal] */
+  async stop(signal) {
+    await this.#program?.stop(signal);
   }
 }

@@ -28,6 +28,7 @@ test("the tutorial's poll: two people vote, and hear what is announced by HTTP",
   await bob.getByRole("listitem").getByText("Soup: 1", { exact: true }).waitFor();
   await bob.getByRole("button", { name: "Soup" }).click();
   await ada.getByRole("listitem").getByText("Soup: 2", { exact: true }).waitFor();
+  await bob.getByText(/^Sending/).waitFor({ state: "detached" });
 
   // The command in the tutorial, with the port of this program.
   const command = (process.env.TUTORIAL_ANNOUNCE ?? "").replace("http://127.0.0.1:4000", program.url);

@@ -132,7 +132,7 @@ test("one command builds a server that contains the page", async (t) => {
     socket.connect();
     const own = socket.channel("chat:Ada");
     own.join();
-    const pushes = [socket.channel("chat:Bob").join(), own.push("shout", { message: 5 })];
+    const pushes = [socket.channel("chat:Bob").join(), own.push("shout", { id: "1", message: 5 })];
     return Promise.all(pushes.map((push) => push.answer().catch((/** @type {any} */ { response }) => response.reason)));
   }, "/wingbeat.js");
   assert.deepEqual(reasons, ["this topic belongs to somebody else", "invalid payload"]);

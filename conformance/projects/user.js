@@ -9,7 +9,7 @@ export async function enter(page, name) {
 /** @param {import("playwright-core").Page} page @param {string} message */
 export async function say(page, message) {
   await page.getByRole("textbox", { name: "Message" }).fill(message);
-  await page.getByRole("button", { name: "Send" }).click();
+  await page.getByRole("button", { name: "Send", exact: true }).click();
 }
 
 /** Waits until the page shows this status. @param {import("playwright-core").Page} page @param {string} status */

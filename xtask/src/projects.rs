@@ -34,7 +34,9 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     projects.check_dependencies(&demo)?;
     projects.share_build_settings(&demo)?;
     let mut tally = projects.test(&demo)?;
-    tally += projects.test_in_browser("new.test.js", &[("NEW_PROJECT", demo.as_os_str())])?;
+    for file in ["new.test.js", "new-sending.test.js"] {
+        tally += projects.test_in_browser(file, &[("NEW_PROJECT", demo.as_os_str())])?;
+    }
 
     tally += typescript::check(&projects, &binary, &url)?;
 

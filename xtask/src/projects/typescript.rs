@@ -25,8 +25,8 @@ pub(super) fn check(projects: &ProjectsFolder<'_>, binary: &Path, url: &str) -> 
 
     let mut tally = projects.test(&project)?;
     let variables: [(&str, &OsStr); 1] = [("NEW_PROJECT", project.as_os_str())];
-    // The order matters: `typescript.test.js` builds the page that `new.test.js` needs.
-    for file in ["typescript.test.js", "new.test.js"] {
+    // The order matters: `typescript.test.js` builds the page that the others need.
+    for file in ["typescript.test.js", "new.test.js", "new-sending.test.js"] {
         tally += projects.test_in_browser(file, &variables)?;
     }
     Ok(tally)
