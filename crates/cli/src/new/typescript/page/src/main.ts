@@ -44,7 +44,7 @@ function joinLobby(socket: Socket<Routes>, ownName: string) {
   // The queue gives each message an ID, and retries until the server confirms or rejects it.
   const send = (shout: ShoutPush) =>
     lobby.push("shout", shout).receive("ok", ({ listeners }) => view.showAlone(listeners === 0));
-  const queue: SendQueue<{ message: string }> = new SendQueue(send, {
+  const queue = new SendQueue<{ message: string }>(send, {
     storageKey: `unsent:${ownName}`,
     onChange: () => view.showUnsent(queue),
     onSent: (shout) => showOnce(ownName, shout),
