@@ -91,7 +91,7 @@ mod times;
 pub mod typescript;
 mod worker;
 
-pub use api::ApiOptions;
+pub use api::{ApiOptions, RevokeError};
 pub use channel::{
     Ask, AskError, CallError, Caller, Channel, ChannelHandle, Context, Info, Joined, Outcome, PushError, RawChannel,
     RawContext, Reply, ReplyError, SocketRef, TryChannel,

@@ -27,8 +27,8 @@ pub use wingbeat_channels::{
     Config, ConnectInfo, Context, DROPPED, Delivery, Endpoint, EndpointHandle, Error, History, Info, Intercepted,
     Joined, KeyFn, Lagged, Limit, LoginTime, LongPollOptions, MountOptions, Msgpack, Outcome, Param, Params, Payload,
     Presence, PresenceOptions, PushError, Rate, RateError, RateLimits, RawChannel, RawContext, RawEvent, Reason,
-    Refusal, Reply, ReplyError, RouteOptions, Routes, Running, Socket, SocketRef, SubscribeError, Subscription, Topic,
-    TrackError, Tracked, TryChannel, View, WhenSlow, online, presence, pubsub, token,
+    Refusal, Reply, ReplyError, RevokeError, RouteOptions, Routes, Running, Socket, SocketRef, SubscribeError,
+    Subscription, Topic, TrackError, Tracked, TryChannel, View, WhenSlow, online, presence, pubsub, token,
 };
 #[cfg(feature = "client")]
 pub use wingbeat_channels_client as channels_client;

@@ -36,10 +36,11 @@ pub(crate) use options::KEY_VARIABLE;
 use pages::PageRequest;
 use query::ApiQuery;
 use request::{ApiMessage, InvalidField, RevokeRequest};
+pub use revoking::RevokeError;
 use wingbeat_phoenix::Topic;
 use wingbeat_transport::{HttpAnswer, HttpMount, Request, RequestBody, ResponseBody, timeout};
 
-use crate::cluster::{AppendError, BatchMessage};
+use crate::cluster::{AppendError, BatchMessage, ConfirmReceiver};
 use crate::handle::EndpointHandle;
 use crate::history::Priority;
 use crate::limits::{Rate, RateLimits, rate};
@@ -224,7 +225,7 @@ impl Api {
                 let sent = messages.len();
                 self.log_broadcasts(&messages);
                 if sent > 0 {
-                    self.send(messages, keyed, Priority::Broadcast).await?;
+                    self.send(messages, keyed).await?;
                 }
                 Ok(if sent == 1 { r#"{"sent":1}"#.into() } else { format!(r#"{{"sent":{sent}}}"#).into() })
             }
@@ -238,14 +239,14 @@ impl Api {
             ApiCall::ListAnswers(topics) => answers::list(self.handle.pubsub(), &topics).map(Bytes::from),
             ApiCall::Disconnect(id) => {
                 self.handle.disconnect(&id)?;
-                self.confirm_removal(&[id], &[]).await
+                confirm_removal(&self.handle, &[id], &[]).await
             }
             ApiCall::Revoke(request) if request.count() == 0 => Ok("{}".into()),
-            ApiCall::Revoke(request) => Box::pin(self.revoke(&request)).await,
+            ApiCall::Revoke(request) => Box::pin(revoking::revoke(&self.handle, &request)).await,
             ApiCall::Kick(id, topic) => {
                 self.warn_of_pattern(&topic);
                 self.handle.kick(&id, topic.as_str())?;
-                self.confirm_removal(&[id], &[topic]).await
+                confirm_removal(&self.handle, &[id], &[topic]).await
             }
         }
     }
@@ -258,38 +259,17 @@ impl Api {
         }
     }
 
-    /// Waits until this node has carried out a disconnect, or kicks from `topics`, and until the broker has taken it.
-    /// Returns the body of the response.
-    async fn confirm_removal(&self, ids: &[String], topics: &[String]) -> Result<Bytes, ApiFailure> {
-        // The users have lost their access already, so a stuck worker is no error. But until their workers have come to
-        // the removal, it would also end a new connection or join.
-        let _ = Box::pin(timeout(CONFIRM_TIMEOUT, self.handle.pubsub().local().wait_for_workers_of(ids))).await;
-        let Some(cluster) = self.handle.pubsub().cluster() else { return Ok("{}".into()) };
-        match Box::pin(timeout(CONFIRM_TIMEOUT, cluster.confirm_sent(topics))).await {
-            Ok(true) => Ok("{}".into()),
-            _ => Err(ApiFailure::incomplete("the broker did not confirm the command")),
-        }
-    }
-
     /// Broadcasts the messages. If one of their topics has a history, waits until the broker has confirmed that the
     /// shared log has them.
-    async fn send(
-        &self,
-        messages: Vec<BatchMessage>,
-        keyed: Option<KeyedCall>,
-        priority: Priority,
-    ) -> Result<(), ApiFailure> {
-        let send = |attempt| self.handle.pubsub().begin_batch(messages, attempt, priority);
+    async fn send(&self, messages: Vec<BatchMessage>, keyed: Option<KeyedCall>) -> Result<(), ApiFailure> {
+        let send = |attempt| self.handle.pubsub().begin_batch(messages, attempt, Priority::Broadcast);
         let confirmed = match keyed {
             // Send while holding the lock, so that a retry on another thread cannot send the messages a second time.
             Some(call) => self.recent.lock().begin(call, Instant::now(), send)?,
             None => send(BatchAttempt::default())?,
         };
         let Some(confirmed) = confirmed else { return Ok(()) };
-        confirmed.await.unwrap_or(Err(AppendError::Unconfirmed)).map_err(|error| match error {
-            AppendError::Unconfirmed => BatchError::Unconfirmed,
-            AppendError::TooLarge(error) => error.into(),
-        })?;
+        confirm_appended(confirmed).await?;
         if let Some(call) = keyed {
             self.recent.lock().handle_confirmed(call);
         }
@@ -390,4 +370,25 @@ impl ApiCall {
 fn compression(headers: &HeaderMap) -> Option<&'static str> {
     let field = String::from_utf8_lossy(headers.get(CONTENT_ENCODING)?.as_bytes()).to_ascii_lowercase();
     ["gzip", "deflate", "br", "zstd", "compress"].into_iter().find(|coding| field.contains(coding))
+}
+
+/// Waits until this node has carried out a disconnect, or kicks from `topics`, and until the broker has taken it.
+/// Returns the body of the response.
+async fn confirm_removal(handle: &EndpointHandle, ids: &[String], topics: &[String]) -> Result<Bytes, ApiFailure> {
+    // The users have lost their access already, so a stuck worker is no error. But until their workers have come to
+    // the removal, it would also end a new connection or join.
+    let _ = Box::pin(timeout(CONFIRM_TIMEOUT, handle.pubsub().local().wait_for_workers_of(ids))).await;
+    let Some(cluster) = handle.pubsub().cluster() else { return Ok("{}".into()) };
+    match Box::pin(timeout(CONFIRM_TIMEOUT, cluster.confirm_sent(topics))).await {
+        Ok(true) => Ok("{}".into()),
+        _ => Err(ApiFailure::incomplete("the broker did not confirm the command")),
+    }
+}
+
+/// Waits until the broker has confirmed that the shared log has a batch.
+async fn confirm_appended(confirmed: ConfirmReceiver) -> Result<(), BatchError> {
+    confirmed.await.unwrap_or(Err(AppendError::Unconfirmed)).map_err(|error| match error {
+        AppendError::Unconfirmed => BatchError::Unconfirmed,
+        AppendError::TooLarge(error) => error.into(),
+    })
 }

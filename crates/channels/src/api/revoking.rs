@@ -6,10 +6,12 @@ use bytes::Bytes;
 use tokio::sync::Mutex;
 
 use super::failure::ApiFailure;
-use super::request::{InvalidField, RevokeRequest};
-use super::{Api, CONFIRM_TIMEOUT};
+use super::request::{self, InvalidField, RevokeRequest};
+use super::{CONFIRM_TIMEOUT, confirm_appended, confirm_removal};
 use crate::cluster::BatchMessage;
+use crate::handle::EndpointHandle;
 use crate::history::{self, Priority, Revocation, RevocationBroadcast, RevocationKey};
+use crate::pubsub::BatchAttempt;
 use crate::state_file::{NotStored, POLL_INTERVAL};
 use crate::worker::Removal;
 
@@ -19,81 +21,120 @@ const NOT_STORED: &str = concat!(
     r#"the server cannot write its state file"}"#
 );
 
-impl Api {
-    /// Returns only when the broker or the state file has the revocations, and late enough that a token which the
-    /// caller signs afterwards is valid. All revocations of a call share one entry of the shared log, and one wait.
-    pub(super) async fn revoke(&self, request: &RevokeRequest) -> Result<Bytes, ApiFailure> {
-        let keys = keys_of(request);
-        if request.topics.is_some() {
-            self.check_enforcement().await?;
-        } else if !keys.iter().all(RevocationKey::is_storable) {
-            return Err(InvalidField::new("body", "an id is reserved by the protocol").into());
-        }
-        let feed = self.handle.pubsub().histories().expect("the route comes with the history of revocations").feed();
-        let now = history::now();
-        let space = feed.check_revocation_space(&keys, now);
-        space.map_err(|error| ApiFailure::unavailable(error.to_string()))?;
-        let revocation = Revocation::at(now.wall);
-        let to_message =
-            |RevocationBroadcast { topic, event, payload }| BatchMessage { topic, event: event.into(), payload };
-        let messages = revocation.to_broadcasts(&keys).into_iter().map(to_message).collect();
-        self.send(messages, None, Priority::Revocation).await?;
-        if let Some(state_file) = self.handle.state_file() {
-            state_file.store_revocations(&keys, revocation);
-        }
-        // A single node must not wait here: a caller that disconnects would leave the revoked users connected.
-        if self.handle.pubsub().cluster().is_some() {
-            wait_for_own_turn().await;
-        }
+/// Why [`EndpointHandle::revoke`] has failed. The revocation may be in effect nevertheless.
+#[derive(thiserror::Error)]
+#[error("{0}")]
+pub struct RevokeError(String);
 
-        // A node removes the clients when it reads the shared log, but it may be behind. So also send a removal outside
-        // that log: no later broadcast overtakes this one, and a node that misses it fetches it from the other nodes.
-        let mut removed = Ok(());
-        for key in &keys {
-            feed.handle_confirmed_revocation(key, revocation, history::now());
-            let result =
-                self.handle.pubsub().remove_revoked(&Removal { id: key.user.clone(), topic: key.topic.clone() });
-            // Keep the first error, but still remove the other users.
-            removed = removed.and(result);
+wingbeat_base::debug_as_sentence!(RevokeError);
+
+impl EndpointHandle {
+    /// Revokes all earlier tokens of the user `id`, and closes the user's connections on all nodes, as the HTTP API's
+    /// `/revoke` does. Your `connect` must call [`check_revocation`](Self::check_revocation).
+    ///
+    /// It returns when the broker or the state file has the revocation. It then waits up to a second, so that a token
+    /// which you sign afterwards is valid.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use wingbeat_channels::*;
+    /// # async fn example() -> Result<(), RevokeError> {
+    /// let endpoint = Endpoint::new(Config::new()).with_revocations(Duration::from_secs(24 * 60 * 60));
+    /// let handle = endpoint.handle();
+    /// // At a logout, after the endpoint has started:
+    /// handle.revoke("users:7").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// The endpoint has not started [with revocations](crate::Endpoint::with_revocations), or `id` is invalid. Any
+    /// other error is temporary, such as an unavailable broker, so try again.
+    pub async fn revoke(&self, id: &str) -> Result<(), RevokeError> {
+        if self.pubsub().histories().is_none_or(|histories| histories.feed().revocations_last_for().is_none()) {
+            return Err(RevokeError("expected an endpoint that has started after with_revocations".into()));
         }
-        removed?;
-        let stored = self.confirm_stored().await;
-        tokio::time::sleep(revocation.time_until_next_second(history::now().wall)).await;
-        let body = self.confirm_removal(&request.ids, request.topics.as_deref().unwrap_or_default()).await?;
-        match stored {
-            Ok(()) => Ok(body),
-            Err(NotStored::NotWritable) => Ok(NOT_STORED.into()),
-            Err(NotStored::Failed) => Err(ApiFailure::unavailable(
-                "the revocation is in effect, but was not stored, so a restart would undo it: the disk of the state \
-                 file is full, slow or failing; try again"
-                    .into(),
-            )),
-        }
+        // The API's parser checks the id.
+        let request = request::revoke(serde_json::json!({ "id": id }).to_string().as_bytes());
+        let revoked = async { revoke(self, &request?).await };
+        Box::pin(revoked).await.map(drop).map_err(|failure| RevokeError(failure.message))
+    }
+}
+
+/// Returns only when the broker or the state file has the revocations, and late enough that a token which the
+/// caller signs afterwards is valid. All revocations of a call share one entry of the shared log, and one wait.
+pub(super) async fn revoke(handle: &EndpointHandle, request: &RevokeRequest) -> Result<Bytes, ApiFailure> {
+    let keys = keys_of(request);
+    if request.topics.is_some() {
+        check_enforcement(handle).await?;
+    } else if !keys.iter().all(RevocationKey::is_storable) {
+        return Err(InvalidField::new("body", "an id is reserved by the protocol").into());
+    }
+    let feed = handle.pubsub().histories().expect("the endpoint has the history of revocations").feed();
+    let now = history::now();
+    let space = feed.check_revocation_space(&keys, now);
+    space.map_err(|error| ApiFailure::unavailable(error.to_string()))?;
+    let revocation = Revocation::at(now.wall);
+    let to_message =
+        |RevocationBroadcast { topic, event, payload }| BatchMessage { topic, event: event.into(), payload };
+    let messages = revocation.to_broadcasts(&keys).into_iter().map(to_message).collect();
+    if let Some(confirmed) = handle.pubsub().begin_batch(messages, BatchAttempt::default(), Priority::Revocation)? {
+        confirm_appended(confirmed).await?;
+    }
+    if let Some(state_file) = handle.state_file() {
+        state_file.store_revocations(&keys, revocation);
+    }
+    // A single node must not wait here: a caller that disconnects would leave the revoked users connected.
+    if handle.pubsub().cluster().is_some() {
+        wait_for_own_turn().await;
     }
 
-    /// Waits until the state file has the revocations, and the other server of a deploy has had time to read them.
-    async fn confirm_stored(&self) -> Result<(), NotStored> {
-        let Some(state_file) = self.handle.state_file() else { return Ok(()) };
-        state_file.flush(CONFIRM_TIMEOUT).await?;
-        tokio::time::sleep(2 * POLL_INTERVAL).await;
-        Ok(())
+    // A node removes the clients when it reads the shared log, but it may be behind. So also send a removal outside
+    // that log: no later broadcast overtakes this one, and a node that misses it fetches it from the other nodes.
+    let mut removed = Ok(());
+    for key in &keys {
+        feed.handle_confirmed_revocation(key, revocation, history::now());
+        let result = handle.pubsub().remove_revoked(&Removal { id: key.user.clone(), topic: key.topic.clone() });
+        // Keep the first error, but still remove the other users.
+        removed = removed.and(result);
     }
+    removed?;
+    let stored = confirm_stored(handle).await;
+    tokio::time::sleep(revocation.time_until_next_second(history::now().wall)).await;
+    let body = confirm_removal(handle, &request.ids, request.topics.as_deref().unwrap_or_default()).await?;
+    match stored {
+        Ok(()) => Ok(body),
+        Err(NotStored::NotWritable) => Ok(NOT_STORED.into()),
+        Err(NotStored::Failed) => Err(ApiFailure::unavailable(
+            "the revocation is in effect, but was not stored, so a restart would undo it: the disk of the state \
+             file is full, slow or failing; try again"
+                .into(),
+        )),
+    }
+}
 
-    /// Checks that all nodes would keep a user out of a topic.
-    async fn check_enforcement(&self) -> Result<(), ApiFailure> {
-        let pubsub = self.handle.pubsub();
-        if !pubsub.enforces_topic_revocations() {
-            let why = "only the standalone server revokes tokens for one topic; refuse the user in join, and use kick";
-            return Err(InvalidField::new("topic", why).into());
-        }
-        let Some(cluster) = pubsub.cluster() else { return Ok(()) };
-        let unable = cluster.other_nodes(|node| !node.enforces_topic_revocations).await;
-        let Some(node) = unable.ok_or_else(ApiFailure::unknown_nodes)?.pop() else { return Ok(()) };
-        Err(ApiFailure::unavailable(format!(
-            "nothing was revoked: the node {node:?} cannot revoke tokens for one topic, because it runs an earlier \
-             release, has --revoke-for off, or is no standalone server; replace it, or revoke without a topic"
-        )))
+/// Waits until the state file has the revocations, and the other server of a deploy has had time to read them.
+async fn confirm_stored(handle: &EndpointHandle) -> Result<(), NotStored> {
+    let Some(state_file) = handle.state_file() else { return Ok(()) };
+    state_file.flush(CONFIRM_TIMEOUT).await?;
+    tokio::time::sleep(2 * POLL_INTERVAL).await;
+    Ok(())
+}
+
+/// Checks that all nodes would keep a user out of a topic.
+async fn check_enforcement(handle: &EndpointHandle) -> Result<(), ApiFailure> {
+    let pubsub = handle.pubsub();
+    if !pubsub.enforces_topic_revocations() {
+        let why = "only the standalone server revokes tokens for one topic; refuse the user in join, and use kick";
+        return Err(InvalidField::new("topic", why).into());
     }
+    let Some(cluster) = pubsub.cluster() else { return Ok(()) };
+    let unable = cluster.other_nodes(|node| !node.enforces_topic_revocations).await;
+    let Some(node) = unable.ok_or_else(ApiFailure::unknown_nodes)?.pop() else { return Ok(()) };
+    Err(ApiFailure::unavailable(format!(
+        "nothing was revoked: the node {node:?} cannot revoke tokens for one topic, because it runs an earlier \
+         release, has --revoke-for off, or is no standalone server; replace it, or revoke without a topic"
+    )))
 }
 
 fn keys_of(RevokeRequest { ids, topics }: &RevokeRequest) -> Vec<RevocationKey> {

@@ -11,6 +11,7 @@ mod presence;
 
 use std::any::TypeId;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use wingbeat_base::random_bytes;
@@ -347,9 +348,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     #[must_use]
     pub fn with_api(mut self, options: ApiOptions) -> Self {
         if let Some(lasting) = options.revocations {
-            // Put the history of revocations first, because the first matching pattern wins. Otherwise an application's
-            // history for all topics would also keep the revocations.
-            self.histories.insert(0, Revocation::history(lasting));
+            self = self.with_revocations(lasting);
         }
         match api::mounts(options, self.shared.handle.clone(), &self.shared.rate_limits) {
             Ok(mounts) => {
@@ -359,6 +358,16 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
             }
             Err(why) => self.faults.push(Error::ApiKey(why)),
         }
+        self
+    }
+
+    /// Enables [`EndpointHandle::revoke`] without the HTTP API. If you have the API, call
+    /// [`ApiOptions::with_revocations`] instead, which also explains `lasting`. Default: no revocations.
+    #[must_use]
+    pub fn with_revocations(mut self, lasting: Duration) -> Self {
+        // Put the history of revocations first, because the first matching pattern wins. Otherwise an application's
+        // history for all topics would also keep the revocations.
+        self.histories.insert(0, Revocation::history(lasting));
         self
     }
 
