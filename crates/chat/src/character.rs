@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use wingbeat::prelude::*;
-use wingbeat::token::{MaxAge, SignError, TokenError, Tokens, VerifyOptions};
+use wingbeat::token::{Dated, MaxAge, SignError, TokenError, Tokens, VerifyOptions};
 
 use crate::channel::ChatChannel;
 use crate::session;
@@ -80,8 +80,8 @@ impl Character {
     }
 
     /// As [`verify`](Self::verify), but also accepts an expired token, whose connections may still be open.
-    pub(crate) fn identify(tokens: &Tokens, token: &str) -> Result<Self, TokenError> {
-        tokens.verify_with(SALT, token, VerifyOptions::DEFAULT.with_max_age(MaxAge::Infinite))
+    pub(crate) fn identify(tokens: &Tokens, token: &str) -> Result<Dated<Self>, TokenError> {
+        tokens.verify_dated(SALT, token, VerifyOptions::DEFAULT.with_max_age(MaxAge::Infinite))
     }
 
     /// The id of all sockets of this character.
@@ -125,7 +125,7 @@ impl Socket for CharacterSocket {
 
     async fn connect(params: &Params, cx: &ConnectInfo<()>) -> Result<Self, Refusal> {
         let character = match params.get("token") {
-            Some(token) => Some(Arc::new(session::check(cx.endpoint(), token)?)),
+            Some(token) => Some(Arc::new(session::check(cx.endpoint(), token).await?)),
             None => None,
         };
         Ok(Self { character })

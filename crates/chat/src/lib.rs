@@ -27,8 +27,10 @@ pub use server::{Server, readiness};
 const LINGER: Duration = Duration::from_secs(5);
 
 /// The history of each topic, for clients that return: messages of one day, and at most as many as the page shows.
-/// It also holds the logouts, so its age limit must not be shorter than the lifetime of a token.
 const HISTORY: History = History::new().with_max_messages(500).with_max_age(Duration::from_secs(24 * 60 * 60));
+
+/// How long a logout is remembered: the lifetime of a token.
+const REVOKE_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The endpoint of the chat: its socket at `/socket`, with presence and a history for each topic.
 #[must_use]
@@ -37,4 +39,5 @@ pub fn endpoint(config: Config) -> Endpoint {
         .socket_with::<CharacterSocket>("/socket", MountOptions::new().with_longpoll(LongPollOptions::new()))
         .with_presence("chat:*", PresenceOptions::new().with_linger(LINGER))
         .with_history("chat:*", HISTORY)
+        .with_revocations(REVOKE_FOR)
 }

@@ -71,10 +71,13 @@ async fn check_session(
         Ok(Json(Credentials { token })) => token,
         Err(rejection) => return refuse(rejection.status(), rejection.body_text()),
     };
-    match session::check(&endpoint, &token) {
+    match session::check(&endpoint, &token).await {
         Ok(character) => Json(serde_json::json!({ "character": character })).into_response(),
-        Err(SessionError::Token(error)) => refuse(StatusCode::UNAUTHORIZED, format!("the {error}")),
-        Err(SessionError::LoggedOut) => refuse(StatusCode::GONE, "the user has logged out".into()),
+        Err(SessionError::LoggedOut(_)) => refuse(StatusCode::GONE, "the user has logged out".into()),
+        Err(SessionError::Other(error)) if error.status().is_server_error() => {
+            refuse(error.status(), error.to_string())
+        }
+        Err(SessionError::Other(error)) => refuse(StatusCode::UNAUTHORIZED, format!("the {error}")),
     }
 }
 
@@ -85,10 +88,10 @@ async fn logout(State(endpoint): State<EndpointHandle>, body: Result<Json<Creden
         Err(rejection) => return refuse(rejection.status(), rejection.body_text()),
     };
     let character = match Character::identify(endpoint.tokens(), &token) {
-        Ok(character) => character,
+        Ok(login) => login.data,
         Err(error) => return refuse(StatusCode::UNAUTHORIZED, format!("the {error}")),
     };
-    match session::end(&endpoint, &character).await {
+    match endpoint.revoke(&character.socket_id()).await {
         Ok(()) => Json(serde_json::json!({})).into_response(),
         Err(error) => {
             tracing::warn!(%error, "cannot log a user out");

@@ -1,54 +1,36 @@
 //! A session begins with a login, which creates a character, and ends with a logout. All windows with the character's
 //! token share it.
 //!
-//! The server cannot take a signed token back, so it has to remember each logout. This chat has no database. It stores
-//! a logout in the history, which all nodes share, and which keeps it for as long as a token is valid.
+//! The server cannot take a signed token back, so a logout revokes the character's tokens.
 
-use wingbeat::BroadcastError;
 use wingbeat::prelude::*;
-use wingbeat::token::TokenError;
 
 use crate::character::Character;
 
 /// Why a token gives no access.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) enum SessionError {
-    Token(TokenError),
-    LoggedOut,
+    LoggedOut(Refusal),
+    /// The token is invalid or has expired, or this node has not yet read the revocations.
+    Other(Refusal),
 }
 
 impl From<SessionError> for Refusal {
     fn from(error: SessionError) -> Self {
-        match error {
-            SessionError::Token(error) => error.into(),
-            SessionError::LoggedOut => Self::reason("logged out"),
-        }
+        let (SessionError::LoggedOut(refusal) | SessionError::Other(refusal)) = error;
+        refusal
     }
 }
 
 /// Returns the character of a valid token whose session has not ended.
-pub(crate) fn check(endpoint: &EndpointHandle, token: &str) -> Result<Character, SessionError> {
+pub(crate) async fn check(endpoint: &EndpointHandle, token: &str) -> Result<Character, SessionError> {
     // Report a logout even if the token has expired, because the page renews an expired token automatically.
-    let character = Character::identify(endpoint.tokens(), token).map_err(SessionError::Token)?;
-    if !endpoint.history(logout_topic(&character)).is_empty() {
-        return Err(SessionError::LoggedOut);
+    let login = Character::identify(endpoint.tokens(), token).map_err(|error| SessionError::Other(error.into()))?;
+    match endpoint.check_revocation(&login.data.socket_id(), Some(login.signed_at)).await {
+        Ok(()) => Character::verify(endpoint.tokens(), token).map_err(|error| SessionError::Other(error.into())),
+        Err(refusal) if refusal.to_string() == "token is revoked" => Err(SessionError::LoggedOut(refusal)),
+        Err(refusal) => Err(SessionError::Other(refusal)),
     }
-    Character::verify(endpoint.tokens(), token).map_err(SessionError::Token)
-}
-
-/// Stores the logout, and then closes the character's connections on all nodes. In the other order, the clients would
-/// reconnect in between. After an error, call it again.
-pub(crate) async fn end(endpoint: &EndpointHandle, character: &Character) -> Result<(), BroadcastError> {
-    let topic = logout_topic(character);
-    if endpoint.history(topic.as_str()).is_empty() {
-        endpoint.broadcast_confirmed(topic, "logout", json!({})).await?;
-    }
-    endpoint.disconnect(&character.socket_id())
-}
-
-/// The history of `chat:*` covers this topic. No client can join it, because of its second colon.
-fn logout_topic(character: &Character) -> String {
-    format!("chat:logout:{}", character.id)
 }
 
 #[cfg(test)]
@@ -75,18 +57,28 @@ mod tests {
         tokio::join!(here.ready(), there.ready());
         let (ada, namesake) = (Character::named("Ada").unwrap(), Character::named("Ada").unwrap());
         let token = ada.sign(here.tokens()).unwrap();
+        let namesakes_token = namesake.sign(here.tokens()).unwrap();
         let yesterday = SignOptions::DEFAULT.with_signed_at(SystemTime::now() - Duration::from_secs(86_401));
         let expired = here.tokens().sign_with(SALT, &ada, yesterday).unwrap();
-        assert_eq!(check(&there, &token), Ok(ada.clone()));
-        assert_eq!(check(&there, &expired), Err(SessionError::Token(TokenError::Expired)));
+        assert_eq!(check(&there, &token).await.unwrap(), ada);
+        assert!(matches!(check(&there, &expired).await, Err(SessionError::Other(_))));
 
-        let mut logouts = [&here, &there].map(|node| node.subscribe(logout_topic(&ada)));
-        end(&here, &ada).await.unwrap();
-        for (node, logout) in [&here, &there].into_iter().zip(&mut logouts) {
-            logout.recv().await.unwrap();
-            assert_eq!(check(node, &token), Err(SessionError::LoggedOut));
-            assert_eq!(check(node, &expired), Err(SessionError::LoggedOut));
-            assert_eq!(check(node, &namesake.sign(node.tokens()).unwrap()), Ok(namesake.clone()));
+        here.revoke(&ada.socket_id()).await.unwrap();
+        // The other node has read the revocation when it delivers a later entry of the shared log.
+        let mut later = there.subscribe("chat:later");
+        here.broadcast("chat:later", "later", json!({})).unwrap();
+        later.recv().await.unwrap();
+        for node in [&here, &there] {
+            assert!(matches!(check(node, &token).await, Err(SessionError::LoggedOut(_))));
+            assert!(matches!(check(node, &expired).await, Err(SessionError::LoggedOut(_))));
+            assert_eq!(check(node, &namesakes_token).await.unwrap(), namesake);
         }
+        assert!(here.revoke("").await.is_err());
+    }
+
+    #[tokio::test]
+    async fn an_endpoint_without_revocations_says_so() {
+        let error = Endpoint::new(Config::new()).handle().revoke("users:7").await.unwrap_err();
+        assert!(error.to_string().contains("with_revocations"), "{error}");
     }
 }
