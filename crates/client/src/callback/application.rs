@@ -81,6 +81,6 @@ impl Commands {
             }
         }
         // All handles are dropped. The client keeps running, and no request to stop can arrive any more.
-        std::future::pending().await
+        std::future::pending::<()>().await;
     }
 }
