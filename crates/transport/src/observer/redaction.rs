@@ -163,7 +163,9 @@ impl Redaction {
     }
 
     /// Whether [`with_secret`](Self::with_secret) has added this name, or a part of it.
-    fn is_added_secret(&self, name: &str) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_added_secret(&self, name: &str) -> bool {
         name_parts(name).chain([name]).any(|part| self.names.iter().any(|secret| secret.eq_ignore_ascii_case(part)))
     }
 }
