@@ -256,3 +256,17 @@ fn a_replay_or_comparison_without_messages_is_no_success() {
     }
     echoing.join().expect("it echoes");
 }
+
+#[test]
+fn the_secrets_of_a_file_are_masked_unless_the_user_asks_for_them() {
+    let folder = Folder::new("secrets");
+    let open = r#"{"kind":"open","connection":7,"time":1.0,"url":"ws://h/?token=hunter2","status":101}"#;
+    let text = r#"{"kind":"text","connection":7,"time":2.0,"from":"client","data":"Bearer hunter2","number":1}"#;
+    let path = &file(&folder, "recording.ndjson", format!("{open}\n{text}\n"));
+    for (option, mark) in [("--json", r#""masked_ranges":[[7,14]]"#), ("--text", "#7 → Bearer ******* (masked)")] {
+        let masked = run(&["inspect", path, option], b"").stdout;
+        assert!(masked.contains(mark), "{masked}");
+        assert!(!masked.contains("hunter2"), "{masked}");
+        assert_eq!(run(&["inspect", path, option, "--show-secrets"], b"").stdout.matches("hunter2").count(), 2);
+    }
+}

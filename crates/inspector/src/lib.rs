@@ -22,6 +22,7 @@ pub mod faults;
 pub mod format;
 #[doc(hidden)]
 pub mod hooks;
+mod masking;
 mod page;
 mod problem;
 pub mod proxy;

@@ -5,6 +5,7 @@ mod decode;
 mod figures;
 mod format;
 mod har;
+mod masking;
 mod page;
 mod proxy;
 mod query;

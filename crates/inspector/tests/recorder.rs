@@ -56,7 +56,7 @@ fn cl_in3_messages_after_a_long_one_are_joined() {
 }
 
 /// Until a message is complete, its fragments are shown without their payload, because a secret may be split between
-/// them.
+/// them. If the message has one, they stay hidden.
 #[test]
 fn secrets_cut_in_two_are_not_seen() {
     let recorder = Recorder::new(RecorderOptions::default());
@@ -65,8 +65,7 @@ fn secrets_cut_in_two_are_not_seen() {
     assert_eq!(frames(&recorder)[0].payload, None);
     say(&tape, Side::Client, b"\x80\x86\0\0\0\0\"abc\"}");
     let frames = frames(&recorder);
-    assert_eq!(frames[0].payload.as_deref(), Some(&b"{\"token\":"[..]));
-    assert_eq!(frames[1].payload.as_deref(), Some(&b"\"***\"}"[..]));
+    assert_eq!((&frames[0].payload, &frames[1].payload), (&None, &None));
     assert_eq!(frames[1].content().map(|said| &said[..]), Some(&b"{\"token\":\"***\"}"[..]));
 }
 

@@ -96,3 +96,33 @@ async fn cl_in13_in18_names_that_are_given_anew_are_followed_and_differences_are
     let now = replay(&then, &target, &given).await.unwrap();
     assert_eq!(told(&now, &["id"]), Vec::<String>::new());
 }
+
+#[tokio::test]
+async fn a_replay_sends_no_masked_secret() {
+    let server = echo(SocketOptions::default());
+    let target = format!("ws://{}", server.local_addr());
+    let said = [Message::Text(r#"{"code":404,"rule":"***"}"#), Message::Text(r#"{"token":"abc","pin":1234}"#)];
+    let then = record(&target, "/echo?ticket=abc", &said).await;
+    let with = async |variables: &[&str]| {
+        let variables = variables.iter().map(|variable| variable.parse().unwrap());
+        replay(&then, &target, &variables.fold(ReplayOptions::default(), ReplayOptions::with_variable)).await
+    };
+    assert!(matches!(with(&[]).await, Err(ReplayError::MaskedUrl(part)) if part == "ticket=***"));
+    assert!(matches!(with(&["ticket=t", "token=x"]).await, Err(ReplayError::MaskedMessage(2))));
+    assert!(matches!(with(&["ticket=t", "token=x", "pin"]).await, Err(ReplayError::MaskedMessage(2))));
+
+    let now = with(&["ticket=t", "token=another", "pin=987654"]).await.unwrap();
+    assert_eq!(now.messages[3].payload, r#"{"token":"*******","pin":"****"}"#, "the PIN was sent as a number");
+    assert_eq!(compare(&then, &now, &Ignored::default()), []);
+}
+
+#[tokio::test]
+async fn a_replay_repeats_the_new_value_of_a_masked_secret_that_the_server_sends() {
+    let server = numbering(1, "token");
+    let target = format!("ws://{}", server.local_addr());
+    let mut then = record(&target, "/", &[Message::Text("hello"), Message::Text(r#"{"id":"id-1"}"#)]).await;
+    then.messages[2].payload = r#"{"id":"****"}"#.into();
+    then.messages[2].masked.push(7..11);
+    let now = replay(&then, &target, &ReplayOptions::default().with_variable("token".parse().unwrap())).await.unwrap();
+    assert_eq!(now.messages[3].payload, r#"{"is_known":true}"#);
+}

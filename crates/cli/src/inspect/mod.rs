@@ -32,7 +32,8 @@ const HELP: &str = "\
 Point clients at the --listen address instead of the server. Pages, requests,
 and frames pass through unchanged. If the server URL has a path, all requests
 are sent to that path. Requests keep their query string unless the URL has one.
-Secrets such as tokens and passwords are masked in the output.
+Secrets such as tokens and passwords are masked in the output. Masking can miss
+some, so check a recording before you share it.
 
 A --fault rule is an action followed by conditions, which select messages by
 sender, type, percentage, count, or content.
@@ -166,7 +167,7 @@ impl Inspect {
             self.run_proxy().await?;
             Ok(ExitCode::SUCCESS)
         } else if wants_recording {
-            self.replay.run(&read(Path::new(&self.what))?, &self.connection_args).await
+            self.replay.run(&read(Path::new(&self.what))?, &self.connection_args, self.show.show_secrets).await
         } else {
             self.open().await
         }
@@ -174,9 +175,12 @@ impl Inspect {
 
     /// Shows the recording in a file.
     async fn open(self) -> Result<ExitCode, Failure> {
-        let entries = read(Path::new(&self.what))?;
+        let mut entries = read(Path::new(&self.what))?;
         let mut printer = self.show.printer();
         if let Some(printer) = &mut printer {
+            if !self.show.show_secrets {
+                hooks::mask(&mut entries);
+            }
             printer.print(&entries)?;
         }
         if printer.is_some() && !self.show.wants_page() {

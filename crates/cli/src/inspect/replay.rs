@@ -14,18 +14,30 @@ use crate::output;
 
 impl ReplayArgs {
     /// Prints the differences. The exit status shows whether there are any.
-    pub(super) async fn run(&self, entries: &[Entry], connection_args: &ConnectionArgs) -> Result<ExitCode, Failure> {
-        let then = self.session(entries)?;
-        let now = match (&self.replay, &self.compare) {
+    pub(super) async fn run(
+        &self,
+        entries: &[Entry],
+        connection_args: &ConnectionArgs,
+        shows_secrets: bool,
+    ) -> Result<ExitCode, Failure> {
+        let mut then = self.session(entries)?;
+        let mut now = match (&self.replay, &self.compare) {
             (Some(url), _) => {
                 replay(&then, url, &self.options(url, connection_args)?).await.map_err(|error| match error {
                     ReplayError::Connect(error) => Failure::from(error),
+                    ReplayError::MaskedUrl(_) | ReplayError::MaskedMessage(_) => Failure::input(format!(
+                        "{error}; supply the real value with --set NAME=VALUE, or record with --show-secrets"
+                    )),
                     error => Failure::input(error.to_string()),
                 })?
             }
             (None, Some(path)) => self.session(&read(path)?)?,
             (None, None) => return Ok(ExitCode::SUCCESS),
         };
+        if !shows_secrets {
+            then.mask();
+            now.mask();
+        }
         let differences = compare(&then, &now, &Ignored::new(&self.ignore));
         if differences.is_empty() && then.messages.is_empty() {
             return Err(Failure::input(

@@ -4,35 +4,35 @@
 
 /// The remaining bytes.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct ByteCursor<'a>(pub(super) &'a [u8]);
+pub(crate) struct ByteCursor<'a>(pub(crate) &'a [u8]);
 
 impl<'a> ByteCursor<'a> {
-    pub(super) fn is_empty(self) -> bool {
+    pub(crate) fn is_empty(self) -> bool {
         self.0.is_empty()
     }
 
-    pub(super) fn take(&mut self, length: usize) -> Option<&'a [u8]> {
+    pub(crate) fn take(&mut self, length: usize) -> Option<&'a [u8]> {
         let (taken, rest) = self.0.split_at_checked(length)?;
         self.0 = rest;
         Some(taken)
     }
 
-    pub(super) fn text(&mut self, length: usize) -> Option<&'a str> {
+    pub(crate) fn text(&mut self, length: usize) -> Option<&'a str> {
         std::str::from_utf8(self.take(length)?).ok()
     }
 
-    pub(super) fn byte(&mut self) -> Option<u8> {
+    pub(crate) fn byte(&mut self) -> Option<u8> {
         self.take(1).map(|byte| byte[0])
     }
 
     /// A big-endian number of at most eight bytes.
-    pub(super) fn number(&mut self, bytes: usize) -> Option<u64> {
+    pub(crate) fn number(&mut self, bytes: usize) -> Option<u64> {
         Some(self.take(bytes)?.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
     }
 
     /// A little-endian number with seven bits per byte. The eighth bit tells that another byte follows. `max_bytes` is
     /// at most ten.
-    pub(super) fn varint(&mut self, max_bytes: u32) -> Option<u64> {
+    pub(crate) fn varint(&mut self, max_bytes: u32) -> Option<u64> {
         let mut number = 0;
         for index in 0..max_bytes {
             let byte = self.byte()?;
@@ -45,7 +45,7 @@ impl<'a> ByteCursor<'a> {
     }
 
     /// The bytes before the next `end`, which is skipped. Everything if there is no `end`.
-    pub(super) fn until(&mut self, end: u8) -> &'a [u8] {
+    pub(crate) fn until(&mut self, end: u8) -> &'a [u8] {
         let at = self.0.iter().position(|byte| *byte == end).unwrap_or(self.0.len());
         let (taken, rest) = self.0.split_at(at);
         self.0 = rest.get(1..).unwrap_or_default();

@@ -36,6 +36,7 @@ pub use statistics::{Compression, Gaps, Rates, Statistics};
 pub use summary::MAX_SUMMARY_BYTES;
 pub use view::{Change, HexLine, MAX_CHANGES, Text, View, changes};
 
+pub(crate) use cursor::ByteCursor;
 use raw_message::RawMessage;
 pub(crate) use summary::counted;
 

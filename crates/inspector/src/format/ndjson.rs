@@ -24,6 +24,9 @@
 //!   `withheld` marks a payload that may contain a secret, `violation` describes a violation of the protocol, and
 //!   `origin` tells whether the inspector or a rule was involved.
 //!
+//! `masked_ranges` lists the parts of the content that hide secrets, each as the offset of its first byte and that of
+//! the byte after it: `{"token":"***"}` has `[[10,13]]`. For a Close, the offsets include the two bytes of the code.
+//!
 //! Users keep these files, and scripts read them: fields must keep their names and meanings.
 //!
 //! Usual values are left out: without `fin`, a frame has it set. Unknown fields are ignored, but an unknown `kind` is

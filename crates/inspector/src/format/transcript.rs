@@ -10,7 +10,7 @@
 //!
 //! `→` is the client and `←` the server. Times count from the opening of the connection. Fragments are shown as one
 //! message. Control characters are escaped as in Rust, `\n` or `\u{1b}`, because a payload could otherwise control the
-//! terminal.
+//! terminal. A line ends with `(masked)` if stars in it stand for a secret.
 
 use std::{collections::HashMap, io};
 
@@ -93,6 +93,8 @@ fn ending(end: &End, refusal: Option<u16>) -> String {
 /// The content of a frame; `None` if its message continues.
 fn frame_text(frame: &Frame) -> Option<String> {
     let payload = frame.content().map_or(&b""[..], |content| content);
+    let size = frame.message.as_ref().map_or(frame.payload_bytes, |message| message.message_bytes);
+    let bytes = |payload| bytes(payload, size);
     let mut text = match (&frame.message, frame.known_opcode()) {
         (Some(message), _) if message.kind == MessageKind::Text => readable(&String::from_utf8_lossy(payload)),
         (Some(_), _) => bytes(payload),
@@ -108,6 +110,13 @@ fn frame_text(frame: &Frame) -> Option<String> {
         (None, Some(Opcode::Continuation | Opcode::Text | Opcode::Binary)) if frame.violation.is_none() => return None,
         (None, Some(_) | None) => format!("opcode {} {}", frame.opcode, bytes(payload)).trim_end().to_owned(),
     };
+    if frame.message.as_ref().is_some_and(|message| message.kind == MessageKind::Text) && (payload.len() as u64) < size
+    {
+        text += &format!(" (the first {} of {size} bytes)", payload.len());
+    }
+    if !frame.masked.is_empty() {
+        text += " (masked)";
+    }
     if let Some(violation) = &frame.violation {
         text += &format!(" ! {}", readable(violation));
     }
@@ -117,14 +126,15 @@ fn frame_text(frame: &Frame) -> Option<String> {
     Some(text)
 }
 
-/// Formats binary data as its length and its first bytes in hexadecimal: `[2 bytes] 01 ff`. Empty if there are no
+/// Formats binary data as its `size` and its first bytes in hexadecimal: `[2 bytes] 01 ff`. Empty if there are no
 /// bytes.
-fn bytes(bytes: &[u8]) -> String {
+fn bytes(bytes: &[u8], size: u64) -> String {
     if bytes.is_empty() {
         return String::new();
     }
     let shown: String = bytes.iter().take(MAX_SHOWN_BYTES).map(|byte| format!(" {byte:02x}")).collect();
-    format!("[{} bytes]{shown}{}", bytes.len(), if bytes.len() > MAX_SHOWN_BYTES { " .." } else { "" })
+    let is_cut = (bytes.len().min(MAX_SHOWN_BYTES) as u64) < size;
+    format!("[{size} bytes]{shown}{}", if is_cut { " .." } else { "" })
 }
 
 /// `text` in one line, without control characters.

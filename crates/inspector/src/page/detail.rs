@@ -42,6 +42,8 @@ pub(super) fn of_frame(recorder: &Recorder, connection: u64, number: u64) -> Res
         "frames": fragments,
         "decoded": decoded_json(&decoded),
         "views": views(content),
+        "keptBytes": content.len(),
+        "masked": frame.masked.iter().map(|range| [range.start, range.end]).collect::<Vec<_>>(),
         "withheld": frame.payload.is_none(),
         "answers": near.find_request(&frame, &decoded),
         "answeredBy": near.find_answer(&frame, &decoded),
@@ -110,10 +112,15 @@ impl Neighbours {
         let is_like = |other: &&Frame| {
             other.from == frame.from && other.message.is_some() && meaning(self.protocol, other).is_like(decoded)
         };
-        let before = &self.before.iter().rev().find(is_like)?.message.as_ref()?.payload;
+        let previous = self.before.iter().rev().find(is_like)?;
+        let before = &previous.message.as_ref()?.payload;
         let lines = changes(before, content).into_iter().flat_map(|change| {
-            let line = |sign: &str, value: &Value| json!([sign, format!("{} {value}", change.at)]);
-            [change.before.map(|value| line("-", &value)), change.after.map(|value| line("+", &value))]
+            let line = |sign: &str, of: &Frame, value: &Value| {
+                let line = format!("{} {value}", change.at);
+                let is_masked = !of.masked.is_empty() && line.contains('*');
+                json!([sign, if is_masked { line + " (masked)" } else { line }])
+            };
+            [change.before.map(|value| line("-", previous, &value)), change.after.map(|value| line("+", frame, &value))]
         });
         Some(lines.flatten().collect())
     }
@@ -152,7 +159,8 @@ fn views(content: &[u8]) -> Vec<Value> {
     let text = view.text();
     let mut views = Vec::new();
     if let Some((encoding, tree)) = view.tree() {
-        views.push(json!({ "name": encoding.name(), "tree": tree }));
+        // The tree is sent as text, because a browser would round its large integers.
+        views.push(json!({ "name": encoding.name(), "tree": tree.to_string() }));
     }
     let name =
         if text.broken_at.is_some() { "Text, Bytes that are not valid UTF-8 are shown as \u{fffd}" } else { "Text" };

@@ -8,6 +8,7 @@ use super::{
     number::Operator,
     pattern::{Pattern, quoted},
 };
+use crate::masking::UNKNOWN;
 
 /// A path and the expected value.
 #[derive(Clone, Debug)]
@@ -43,37 +44,43 @@ pub(super) enum ExpectedValue {
 
 impl Path {
     /// Whether `body` has the expected value at this path. If `body` has no field `payload`, `$.payload` means `$`,
-    /// because some users write the path from the whole Phoenix message.
-    pub(super) fn matches_body(&self, body: &Value) -> bool {
+    /// because some users write the path from the whole Phoenix message. If the message `has_masks`, the stars in its
+    /// strings equal no character.
+    pub(super) fn matches_body(&self, body: &Value, has_masks: bool) -> bool {
         match self.steps.as_slice() {
             [PathStep::Name(first), rest @ ..] if first == "payload" && body.get(first).is_none() => {
-                self.matches_at(rest, body)
+                self.matches_at(rest, body, has_masks)
             }
-            steps => self.matches_at(steps, body),
+            steps => self.matches_at(steps, body, has_masks),
         }
     }
 
-    fn matches_at(&self, steps: &[PathStep], value: &Value) -> bool {
-        let Some((step, rest)) = steps.split_first() else { return self.wanted.is(value) };
+    fn matches_at(&self, steps: &[PathStep], value: &Value, has_masks: bool) -> bool {
+        let Some((step, rest)) = steps.split_first() else { return self.wanted.is(value, has_masks) };
         match (step, value) {
             (PathStep::Name(name), Value::Object(fields)) => {
-                fields.get(name).is_some_and(|value| self.matches_at(rest, value))
+                fields.get(name).is_some_and(|value| self.matches_at(rest, value, has_masks))
             }
             (PathStep::Index(index), Value::Array(items)) => {
-                items.get(*index).is_some_and(|value| self.matches_at(rest, value))
+                items.get(*index).is_some_and(|value| self.matches_at(rest, value, has_masks))
             }
-            (PathStep::Every, Value::Object(fields)) => fields.values().any(|value| self.matches_at(rest, value)),
-            (PathStep::Every, Value::Array(items)) => items.iter().any(|value| self.matches_at(rest, value)),
+            (PathStep::Every, Value::Object(fields)) => {
+                fields.values().any(|value| self.matches_at(rest, value, has_masks))
+            }
+            (PathStep::Every, Value::Array(items)) => items.iter().any(|value| self.matches_at(rest, value, has_masks)),
             (PathStep::Name(_) | PathStep::Index(_) | PathStep::Every, _) => false,
         }
     }
 }
 
 impl ExpectedValue {
-    fn is(&self, value: &Value) -> bool {
+    fn is(&self, value: &Value, has_masks: bool) -> bool {
         match self {
             Self::Anything => true,
             Self::Text(pattern, number) => match value {
+                Value::String(text) if has_masks && is_masked(text) => {
+                    pattern.matches(text.replace('*', &char::from(UNKNOWN).to_string()))
+                }
                 Value::String(text) => pattern.matches(text),
                 Value::Number(found) => {
                     number.is_some_and(|number| found.as_f64() == Some(number)) || pattern.matches(found.to_string())
@@ -87,6 +94,11 @@ impl ExpectedValue {
             }
         }
     }
+}
+
+/// Whether a string of a message with masks has one. A decoded value has no position, so its form must tell.
+fn is_masked(text: &str) -> bool {
+    text.contains("***") || text.bytes().all(|byte| byte == b'*')
 }
 
 impl fmt::Display for Path {

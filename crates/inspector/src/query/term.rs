@@ -10,6 +10,7 @@ use super::{
     path::Path,
     pattern::Pattern,
 };
+use crate::masking::with_unknown_bytes;
 
 /// A condition.
 #[derive(Clone, Debug)]
@@ -76,13 +77,19 @@ impl QueryTerm {
 impl Test {
     fn holds(&self, candidate: &Candidate<'_>) -> bool {
         match self {
-            Self::Text(pattern) => candidate.frame.content().is_some_and(|content| pattern.matches(content)),
+            Self::Text(pattern) => candidate.frame.content().is_some_and(|content| match &*candidate.frame.masked {
+                [] => pattern.matches(content),
+                masked => pattern.matches(with_unknown_bytes(content, masked)),
+            }),
             Self::Choice(_, choice) => (choice.holds)(candidate),
             Self::Number(_, property, operator, operand) => {
                 (property.read)(candidate).is_some_and(|value| operator.holds(value, *operand))
             }
             Self::Words(_, words, pattern) => (words.find)(candidate, pattern),
-            Self::Path(path) => candidate.decoded.body.as_ref().is_some_and(|body| path.matches_body(body)),
+            Self::Path(path) => {
+                let has_masks = !candidate.frame.masked.is_empty();
+                candidate.decoded.body.as_ref().is_some_and(|body| path.matches_body(body, has_masks))
+            }
         }
     }
 }

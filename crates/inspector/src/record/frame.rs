@@ -89,8 +89,8 @@ pub struct Frame {
     pub header_bytes: u8,
     /// The size of the payload in bytes, as the header announces it.
     pub payload_bytes: u64,
-    /// The unmasked payload. It is compressed if RSV1 is set. `None` if it may contain a part of a secret; then
-    /// [`message`](Self::message) shows the masked content. Shorter than [`payload_bytes`](Self::payload_bytes) if it
+    /// The unmasked payload. It is compressed if RSV1 is set. `None` for a fragment or a compressed frame whose
+    /// message may have a secret; then [`message`](Self::message) shows the masked content. Shorter than [`payload_bytes`](Self::payload_bytes) if it
     /// exceeds the limit of the recorder, if the connection ended within the frame, or if the header is invalid and
     /// arrived before the rest.
     pub payload: Option<Bytes>,

@@ -5,8 +5,7 @@ use http::{HeaderMap, Uri};
 use wingbeat_transport::Redaction;
 use wingbeat_websocket::hooks::redact::is_secret_header;
 
-use super::names::SecretNames;
-use super::secrets;
+use crate::masking::{SecretNames, masked_text, masked_value};
 use crate::record::Handshake;
 
 /// The text that replaces a secret.
@@ -20,25 +19,14 @@ const RANDOM_FIELDS: [&str; 2] = ["sec-websocket-key", "sec-websocket-accept"];
 pub(super) fn mask(handshake: &mut Handshake, names: &SecretNames) {
     let redaction = names.redaction();
     let agreed = handshake.subprotocol().and_then(|agreed| HeaderValue::from_str(agreed).ok());
-    handshake.url = as_payload(&url(&handshake.url, redaction), names);
+    handshake.url = masked_value(&url(&handshake.url, redaction), names);
     for (name, value) in handshake.request.iter_mut().chain(&mut handshake.response) {
         *value = field(name, value, agreed.as_ref(), redaction);
         if !RANDOM_FIELDS.iter().any(|random| name.eq_ignore_ascii_case(random)) {
-            *value = as_payload(value, names);
+            *value = masked_value(value, names);
         }
     }
-    let mut body = std::mem::take(&mut handshake.body).into_bytes();
-    secrets::mask(&mut body, names);
-    handshake.body = String::from_utf8_lossy(&body).into_owned();
-}
-
-/// Masks the secrets in a URL or a header value as if it were a payload.
-fn as_payload(value: &str, names: &SecretNames) -> String {
-    // Prepend a space. At the beginning of a line, a value such as `auth.example:4000` would look like a header with a
-    // secret.
-    let mut line = format!(" {value}").into_bytes();
-    secrets::mask(&mut line, names);
-    String::from_utf8_lossy(&line[1..]).into_owned()
+    handshake.body = masked_text(&handshake.body, names);
 }
 
 fn field(name: &str, value: &str, agreed: Option<&HeaderValue>, redaction: &Redaction) -> String {

@@ -1,5 +1,5 @@
 //! Reads the frames of one side: joins fragments, and inflates compressed messages. It also checks for protocol
-//! violations if no Wingbeat server reports them, as in the proxy. The caller shows the frames of a compressed message
+//! violations if no Wingbeat server reports them, as in the proxy. The caller shows the frames of such a message
 //! only if the message contains no secret.
 
 use http::HeaderMap;
@@ -59,7 +59,6 @@ pub(super) struct JoinedMessage {
     pub(super) first: u64,
     pub(super) fragments: u32,
     pub(super) wire_bytes: u64,
-    pub(super) is_compressed: bool,
     pub(super) payload: Vec<u8>,
 }
 
@@ -135,8 +134,7 @@ impl MessageReader {
             // The frame's own payload is the whole message.
             return ReadResult::Nothing;
         }
-        let is_compressed = frame.is_compressed() || (fragments > 1 && self.deflate.is_some());
-        ReadResult::Message(JoinedMessage { kind, first, fragments, wire_bytes, is_compressed, payload })
+        ReadResult::Message(JoinedMessage { kind, first, fragments, wire_bytes, payload })
     }
 
     /// Gives up the current message, and decides whether later ones can still be read.

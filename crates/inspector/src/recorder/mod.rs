@@ -6,17 +6,17 @@
 
 mod follower;
 mod handshake;
+mod loaded;
 mod membership;
 mod message_reader;
-mod names;
 mod options;
 mod payloads;
 mod remote;
 mod ring;
-mod secrets;
 mod tape;
 
 use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
@@ -24,16 +24,17 @@ use std::time::Instant;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 use wingbeat_transport::Redaction;
-use wingbeat_websocket::Opcode;
 use wingbeat_websocket::deflate::DeflatePool;
 
 pub use self::follower::Follower;
+pub(crate) use self::loaded::mask_entries;
+use self::message_reader::MessageReader;
 pub(crate) use self::message_reader::{agreed_deflate, pool as deflate_pool, read_message, reader};
-use self::names::SecretNames;
 pub use self::options::RecorderOptions;
 pub use self::remote::{Decision, Held, Remote, RemoteError};
 pub use self::tape::Tape;
 use self::tape::{TapeContent, TapeInner};
+use crate::masking::{self, SecretNames};
 use crate::record::{Connection, Entry, Frame, Tally, Timestamp};
 
 /// The handshakes and other data of connections, not counting frames, may always take this much memory, even if
@@ -69,7 +70,7 @@ struct RecorderInner {
 struct Resources {
     options: RecorderOptions,
     /// The names of secrets; `None` if nothing is masked.
-    names: Option<SecretNames>,
+    names: Option<Arc<SecretNames>>,
     recorder: Weak<RecorderInner>,
     /// The memory of all frames.
     bytes: AtomicUsize,
@@ -89,7 +90,7 @@ impl Recorder {
     pub fn new(options: RecorderOptions) -> Self {
         Self(Arc::new_cyclic(|recorder| RecorderInner {
             resources: Arc::new(Resources {
-                names: options.redaction.clone().map(SecretNames::new),
+                names: options.redaction.clone().map(SecretNames::new).map(Arc::new),
                 options,
                 recorder: recorder.clone(),
                 bytes: AtomicUsize::new(0),
@@ -147,7 +148,7 @@ impl Recorder {
         let connection_bytes = TapeInner::bytes_without_frames(&connection.handshake);
         recorder.resources.connection_bytes.fetch_add(connection_bytes, Ordering::Relaxed);
         while recorder.resources.is_full() && recorder.free_largest(id, 0) {}
-        let content = TapeContent::new(Connection { id, ..connection }, options.max_message_bytes, checks_protocol);
+        let content = TapeContent::new(Connection { id, ..connection }, &recorder.resources, checks_protocol);
         let tape = Tape(Arc::new(TapeInner {
             id,
             resources: recorder.resources.clone(),
@@ -254,6 +255,10 @@ impl Recorder {
     /// Adds another recording, for example from a file, and returns the number of its connections. They and their
     /// frames get new numbers.
     pub fn load(&self, entries: impl IntoIterator<Item = Entry>) -> usize {
+        let mut entries: Vec<_> = entries.into_iter().collect();
+        if let Some(names) = &self.0.resources.names {
+            mask_entries(&mut entries, names);
+        }
         // For each connection id in `entries`: its new tape, and a map from its frames' old numbers to the new ones.
         let mut loading = HashMap::new();
         for entry in entries {
@@ -307,8 +312,9 @@ impl Recorder {
     }
 
     /// Masks the secrets in `text`.
-    pub(crate) fn masked(&self, text: Vec<u8>) -> Vec<u8> {
-        self.0.resources.masked(text)
+    pub(crate) fn masked(&self, mut text: Vec<u8>) -> Vec<u8> {
+        self.0.resources.mask(&mut text);
+        text
     }
 
     fn tape(&self, id: u64) -> Option<Tape> {
@@ -400,9 +406,12 @@ impl Resources {
     fn masked_frame(&self, copied: ring::CopiedFrame) -> Frame {
         let ring::CopiedFrame { mut frame, payload } = copied;
         frame.payload = payload.map(|mut payload| {
-            // The first two bytes of a Close are its code, not text.
-            let code_bytes = if frame.opcode == Opcode::Close as u8 { payload.len().min(2) } else { 0 };
-            self.mask(&mut payload[code_bytes..]);
+            // A fragment or a compressed frame is withheld unless its message has no secret.
+            if let Some(names) = &self.names
+                && !MessageReader::is_piece(&frame.header())
+            {
+                frame.masked = masking::union(masking::mask_payload(frame.opcode, &mut payload, names), &frame.masked);
+            }
             payload.into()
         });
         // The ring stores no separate message for a frame that is a whole message by itself.
@@ -422,18 +431,16 @@ impl Resources {
         frame
     }
 
-    fn masked(&self, mut payload: Vec<u8>) -> Vec<u8> {
-        self.mask(&mut payload);
-        payload
-    }
-
     fn masked_text(&self, text: String) -> String {
-        String::from_utf8_lossy(&self.masked(text.into_bytes())).into_owned()
+        match &self.names {
+            Some(names) => masking::masked_text(&text, names),
+            None => text,
+        }
     }
 
-    /// Masks secrets in place. Returns whether there were any.
-    fn mask(&self, payload: &mut [u8]) -> bool {
-        self.names.as_ref().is_some_and(|names| secrets::mask(payload, names))
+    /// Masks secrets in place, and returns the masked parts.
+    fn mask(&self, payload: &mut [u8]) -> Vec<Range<usize>> {
+        self.names.as_ref().map(|names| masking::mask(payload, names)).unwrap_or_default()
     }
 
     /// Wakes the followers that wait.

@@ -90,15 +90,6 @@ impl Payloads {
         &chunks.queue[chunks.index_of(place)].bytes[place.range()]
     }
 
-    pub(super) fn get_mut(&mut self, place: PayloadLocation) -> &mut [u8] {
-        if place.is_empty() {
-            return &mut [];
-        }
-        let chunks = self.chunks_mut(place);
-        let index = chunks.index_of(place);
-        &mut chunks.queue[index].bytes[place.range()]
-    }
-
     fn chunks_mut(&mut self, place: PayloadLocation) -> &mut Chunks {
         if place.is_long() { &mut self.long } else { &mut self.short }
     }

@@ -1,6 +1,7 @@
 //! Stores the frames of one connection, and removes the oldest ones when memory is needed.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use wingbeat_websocket::{MessageKind, RawFrame};
 
@@ -39,13 +40,16 @@ const _: () = assert!(size_of::<StoredFrame>() <= 48);
 pub(super) struct Extra {
     /// The complete message that ends with this frame, if that message was fragmented or compressed.
     pub(super) message: Option<Message>,
+    /// The parts of the content that were masked before it was stored.
+    pub(super) masked: Vec<Range<usize>>,
     pub(super) violation: Option<String>,
 }
 
 impl Extra {
     fn bytes(&self) -> usize {
         let message = self.message.as_ref().map_or(0, |message| message.payload.len());
-        2 * ALLOCATION_BYTES + size_of::<Self>() + message + self.violation.as_ref().map_or(0, String::len)
+        let masked = self.masked.capacity() * size_of::<Range<usize>>();
+        2 * ALLOCATION_BYTES + size_of::<Self>() + message + masked + self.violation.as_ref().map_or(0, String::len)
     }
 }
 
@@ -164,23 +168,12 @@ impl Ring {
 
     /// Lets readers see the payloads of a message's fragments. They were hidden until the complete message could be
     /// searched for secrets. `first` is the number of the message's first frame.
-    ///
-    /// `shown` is the message with its secrets masked: if it is given, its bytes overwrite the fragments' payloads.
-    /// Frames without a stored payload stay hidden.
-    pub(super) fn release(&mut self, from: Side, first: u64, shown: Option<&[u8]>) {
+    pub(super) fn release(&mut self, from: Side, first: u64) {
         let skipped = first.saturating_sub(self.forgotten + 1) as usize;
-        let mut rest = shown;
-        // Go backwards from the last fragment. The first fragments may have been removed, so offsets in `shown` are
-        // only known from its end.
-        let fragments = self.frames.iter_mut().skip(skipped).rev().filter(|frame| frame.is_data_of(from));
-        for frame in fragments {
+        // A dropped frame is no part of the message, so it has not been searched.
+        let is_fragment = |frame: &&mut StoredFrame| frame.is_data_of(from) && frame.origin != Origin::Dropped;
+        for frame in self.frames.iter_mut().skip(skipped).filter(is_fragment) {
             frame.is_withheld = frame.payload.is_empty() && frame.payload_bytes > 0;
-            let Some(shown) = rest else { continue };
-            let Some(at) = shown.len().checked_sub(frame.payload_bytes as usize) else { return };
-            for (stored, masked) in self.payloads.get_mut(frame.payload).iter_mut().zip(&shown[at..]) {
-                *stored = *masked;
-            }
-            rest = Some(&shown[..at]);
         }
     }
 
@@ -213,7 +206,7 @@ fn copied(connection: u64, number: u64, frame: &StoredFrame, payload: &[u8]) -> 
         payload_bytes: frame.payload_bytes,
         payload: None,
         message: extra.and_then(|extra| extra.message.clone()),
-        masked: Vec::new(),
+        masked: extra.map(|extra| extra.masked.clone()).unwrap_or_default(),
         violation: extra.and_then(|extra| extra.violation.clone()),
         origin: frame.origin,
     };

@@ -2,8 +2,9 @@
 //!
 //! A `Tape` holds the connection's handshake, a `Ring` with its latest frames, and a `MessageReader` for each side,
 //! which joins fragments and inflates compressed messages. If secrets are masked, the payload of a fragment or of a
-//! compressed frame is *withheld* from readers until its whole message has been searched for secrets.
+//! compressed frame is *withheld* from readers until its whole message has been searched and has no secret.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -16,6 +17,7 @@ use super::membership::JoinedTopics;
 use super::message_reader::{JoinedMessage, MessageReader, ReadResult, explains};
 use super::remote::Remote;
 use super::ring::{ALLOCATION_BYTES, Extra, Ring, StoredFrame, unfragmented_kind};
+use crate::masking::{SecretNames, masked_value};
 use crate::record::{Connection, End, Frame, Handshake, Message, Origin, Side, Timestamp};
 
 /// The likely cause if a client that offered a subprotocol leaves without a frame.
@@ -67,6 +69,8 @@ pub(super) struct TapeContent {
     /// Finds the joined topics by parsing the messages. `None` if the connection was opened without `checks_protocol`:
     /// a Wingbeat server then reports the joins, or the topics come from a file.
     membership: Option<JoinedTopics>,
+    /// The names of secrets, which a topic may contain. `None` if nothing is masked.
+    names: Option<Arc<SecretNames>>,
     /// Protocol violations that belong to no recorded frame.
     pub(super) violations: Vec<(Timestamp, Side, String)>,
     /// The first Close frame: its sender, code and reason.
@@ -78,7 +82,8 @@ pub(super) struct TapeContent {
 }
 
 impl TapeContent {
-    pub(super) fn new(connection: Connection, max_message_bytes: usize, checks_protocol: bool) -> Self {
+    pub(super) fn new(connection: Connection, resources: &Resources, checks_protocol: bool) -> Self {
+        let max_message_bytes = resources.options.max_message_bytes;
         let extensions = connection.handshake.response_header("sec-websocket-extensions");
         let readers = [Side::Client, Side::Server]
             .map(|from| MessageReader::new(from, extensions, max_message_bytes, checks_protocol));
@@ -88,6 +93,7 @@ impl TapeContent {
             ring: Ring::default(),
             readers,
             membership,
+            names: resources.names.clone(),
             violations: Vec::new(),
             close: None,
             is_clean: false,
@@ -103,13 +109,16 @@ impl TapeContent {
 
     /// The current state of the connection.
     pub(super) fn connection(&self) -> Connection {
-        let topics = self.membership.as_ref().map(JoinedTopics::topics);
-        let connection = self.connection.clone();
-        Connection {
-            forgotten_frames: self.ring.forgotten(),
-            topics: topics.unwrap_or_else(|| connection.topics.clone()),
-            ..connection
+        let mut connection = Connection { forgotten_frames: self.ring.forgotten(), ..self.connection.clone() };
+        if let Some(membership) = &self.membership {
+            connection.topics = membership.topics();
         }
+        if let Some(names) = &self.names {
+            for topic in &mut connection.topics {
+                *topic = masked_value(topic, names);
+            }
+        }
+        connection
     }
 
     /// Whether the client offered a subprotocol, got none, and has sent nothing. RFC 6455 §4.1 allows such a response,
@@ -215,20 +224,24 @@ impl Tape {
 
     fn keep_message(&self, content: &mut TapeContent, from: Side, number: u64, whole: JoinedMessage) {
         let options = &self.0.resources.options;
-        let JoinedMessage { kind, first, fragments, wire_bytes, is_compressed, mut payload } = whole;
+        let JoinedMessage { kind, first, fragments, wire_bytes, mut payload } = whole;
         if let Some(membership) = &mut content.membership {
             membership.handle_message(from, &payload);
         }
         let message_bytes = payload.len() as u64;
-        let is_secret = self.0.resources.mask(&mut payload);
-        // Let readers see the payloads of the message's frames, unless the message is compressed and has a secret. A
-        // secret cannot be masked in compressed bytes, so then only the inflated, masked message is shown.
-        if !(is_secret && is_compressed) {
-            content.ring.release(from, first, is_secret.then_some(&payload));
+        let masked = self.0.resources.mask(&mut payload);
+        // A secret cannot be masked in compressed bytes, or recognized in a fragment. So only the message is shown.
+        if masked.is_empty() {
+            content.ring.release(from, first);
         }
         let payload = cut(payload, options.max_payload_bytes);
+        let masked = cut_ranges(&masked, payload.len());
         let message = Message { kind, first, fragments, wire_bytes, message_bytes, payload };
-        content.ring.update(number, |stored| stored.extra.get_or_insert_default().message = Some(message));
+        content.ring.update(number, |stored| {
+            let extra = stored.extra.get_or_insert_default();
+            extra.message = Some(message);
+            extra.masked = masked;
+        });
     }
 
     /// Removes old frames if a limit is exceeded. At the recorder's total limit, they are taken from the connection
@@ -297,53 +310,33 @@ impl Tape {
         }
     }
 
-    /// Adds a frame of another recording.
+    /// Adds a frame of another recording, whose secrets are already masked.
     pub(super) fn load(&self, frame: Frame) {
-        let resources = &self.0.resources;
-        let max = resources.options.max_payload_bytes;
+        let max = self.0.resources.options.max_payload_bytes;
         let mut content = self.0.content.lock();
         let payload = frame.payload.clone().unwrap_or_default();
         let header = frame.header();
         let mut stored = StoredFrame::new(frame.from, frame.at, &header);
-        let is_piece = resources.options.redaction.is_some() && MessageReader::is_piece(&header);
         stored.origin = frame.origin;
-        stored.is_withheld = frame.payload.is_none() || is_piece;
-        let is_whole = unfragmented_kind(&frame).is_some();
+        stored.is_withheld = frame.payload.is_none();
 
-        // Show the payloads of a message's fragments only if the whole message was recorded and contains no secret.
-        let mut released = None;
+        let is_whole = unfragmented_kind(&frame).is_some();
         let message = match frame.message {
-            Some(message) if !is_whole => {
-                let mut payload = message.payload.to_vec();
-                let has_secret = resources.mask(&mut payload);
-                if !has_secret && payload.len() as u64 == message.message_bytes {
-                    released = Some(message.first);
-                }
-                Some(Message { payload: cut(payload, max), ..message })
-            }
+            Some(message) if !is_whole => Some(Message { payload: cut(message.payload.to_vec(), max), ..message }),
             _ => None,
         };
-        if message.is_some() || frame.violation.is_some() {
-            stored.extra = Some(Box::new(Extra { message, violation: frame.violation }));
+        let masked =
+            cut_ranges(&frame.masked, message.as_ref().map_or(payload.len().min(max), |kept| kept.payload.len()));
+        if message.is_some() || !masked.is_empty() || frame.violation.is_some() {
+            stored.extra = Some(Box::new(Extra { message, masked, violation: frame.violation }));
         }
         content.ring.push(stored, &payload[..payload.len().min(max)]);
-        if let Some(first) = released {
-            content.ring.release(frame.from, first, None);
-        }
         content.count_frame(frame.from, &header);
         self.enforce_limits(&mut content);
     }
 
-    /// Adds a protocol violation or the connection's end from a loaded recording, such as a file. Masks secrets in
-    /// their texts.
+    /// Adds a protocol violation or the connection's end from a loaded recording, such as a file.
     pub(super) fn load_rest(&self, violation: Option<(Timestamp, Side, String)>, end: Option<End>) {
-        let resources = &self.0.resources;
-        let violation = violation.map(|(at, from, what)| (at, from, resources.masked_text(what)));
-        let end = end.map(|end| End {
-            reason: resources.masked_text(end.reason),
-            cause: end.cause.map(|cause| resources.masked_text(cause)),
-            ..end
-        });
         let mut content = self.0.content.lock();
         if let Some(violation) = violation {
             content.violations.push(violation);
@@ -373,6 +366,7 @@ impl Tape {
             cause = Some(cause.map_or_else(|| NO_SUBPROTOCOL.to_owned(), |cause| format!("{NO_SUBPROTOCOL}; {cause}")));
         }
         let reason = self.0.resources.masked_text(reason);
+        let cause = cause.map(|cause| self.0.resources.masked_text(cause));
         content.connection.end = Some(End { at, by, code, reason, is_clean: content.is_clean, cause });
         content.connection.topics = Vec::new();
         content.membership = None;
@@ -388,6 +382,12 @@ impl Tape {
 fn cut(mut payload: Vec<u8>, max_bytes: usize) -> Bytes {
     payload.truncate(max_bytes);
     payload.into_boxed_slice().into()
+}
+
+/// The parts of `ranges` within the first `bytes`.
+fn cut_ranges(ranges: &[Range<usize>], bytes: usize) -> Vec<Range<usize>> {
+    let kept = ranges.iter().filter(|range| range.start < bytes);
+    kept.map(|range| range.start..range.end.min(bytes)).collect()
 }
 
 impl std::fmt::Debug for Tape {

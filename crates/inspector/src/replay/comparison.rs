@@ -87,7 +87,7 @@ pub struct Change {
 }
 
 /// Compares two sessions, except for `ignored` fields. The order is compared for each side separately, so the relative
-/// speed of both sides does not matter.
+/// speed of both sides does not matter. A masked value is shown as `[masked]`, and equals any other masked value.
 #[must_use]
 pub fn compare(first: &Session, second: &Session, ignored: &Ignored) -> Vec<Difference> {
     let mut differences = Vec::new();
@@ -185,7 +185,8 @@ enum ComparedMessage {
 
 impl ComparedMessage {
     fn of(message: &SessionMessage, ignored: &Ignored) -> Self {
-        match std::str::from_utf8(&message.payload) {
+        let payload = without_masked_lengths(message);
+        match std::str::from_utf8(&payload) {
             Err(_) => Self::Binary(message.payload.to_vec()),
             Ok(text) => match serde_json::from_str(text) {
                 Ok(mut value @ (Value::Array(_) | Value::Object(_))) => {
@@ -218,6 +219,22 @@ impl fmt::Display for ComparedMessage {
             Self::Binary(bytes) => write!(f, "{} bytes", bytes.len()),
         }
     }
+}
+
+/// The content of a message, with `[masked]` instead of the stars of each secret.
+fn without_masked_lengths(message: &SessionMessage) -> Vec<u8> {
+    let mut content = Vec::new();
+    let mut copied = 0;
+    for range in &message.masked {
+        let Some(before) = message.payload.get(copied..range.start) else { continue };
+        let Some(mask) = message.payload.get(range.clone()) else { continue };
+        // A masked number or object has quotes around its stars.
+        let quote = &mask[..mask.iter().position(|byte| *byte == b'*').unwrap_or(0)];
+        content.extend_from_slice(&[before, quote, b"[masked]", quote].concat());
+        copied = range.end;
+    }
+    content.extend_from_slice(&message.payload[copied..]);
+    content
 }
 
 /// Replaces the refs of a Phoenix message by `null` if `ref` or `join_ref` is ignored. They have no field names in the
@@ -338,6 +355,7 @@ mod tests {
             kind: MessageKind::Text,
             message_bytes: text.len() as u64,
             payload: text.as_bytes().to_vec().into(),
+            masked: Vec::new(),
         };
         Session { messages: texts.iter().map(message).collect(), ..Session::default() }
     }

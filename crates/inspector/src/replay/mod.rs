@@ -120,6 +120,12 @@ pub enum ReplayError {
     /// Some of the client's messages are not completely recorded.
     #[error("message {0} of the client was too long to be recorded completely")]
     Incomplete(usize),
+    /// The recorded URL has a masked secret in this part, and no [`Variable`] replaces it.
+    #[error("the recorded URL has a masked secret ({0}), which cannot be sent")]
+    MaskedUrl(String),
+    /// The client's message with this number has a masked secret, and no [`Variable`] replaces it.
+    #[error("message {0} of the client has a masked secret, which cannot be sent")]
+    MaskedMessage(usize),
     /// The connection to the server failed.
     #[error(transparent)]
     Connect(#[from] ConnectError),
@@ -131,6 +137,9 @@ pub enum ReplayError {
 /// Sends the client's messages of `session` to the server at `url`, and returns the new session. If `url` has no path,
 /// the recorded one is used. Recorded subprotocols and compression are offered again.
 ///
+/// A masked secret is never sent, so a [`Variable`] must replace it. If `session` has masked messages, the secrets in
+/// the new session are [masked](Session::mask) too, so that the two can be compared.
+///
 /// # Errors
 /// The session cannot be replayed, or the connection failed. A server that closes early is not an error: the returned
 /// session shows it.
@@ -139,7 +148,13 @@ pub async fn replay(session: &Session, url: &str, options: &ReplayOptions) -> Re
         return Err(ReplayError::Refused(session.handshake.status));
     }
     let mut values = VariableValues::new(&options.variables);
-    let url = values.address(&session.handshake, url);
+    let url = values.address(&session.handshake, url).map_err(ReplayError::MaskedUrl)?;
+    // Fail before the server has got a part of the session, if possible.
+    if !values.learns()
+        && let Some(index) = session.messages_from(Side::Client).position(|message| values.fill(message).is_none())
+    {
+        return Err(ReplayError::MaskedMessage(index + 1));
+    }
     let socket = WebSocket::connect(&url, &connect_options(session, &options.connect)).await?;
     let mut replaying = Replaying::new(socket, url, options.reply_timeout);
     let mut answers = 0;
@@ -156,13 +171,18 @@ pub async fn replay(session: &Session, url: &str, options: &ReplayOptions) -> Re
             return Err(ReplayError::Incomplete(index + 1));
         }
         values.learn(session, &replaying.now);
-        if replaying.send(recorded, &values).await.is_err() {
+        let payload = values.fill(recorded).ok_or(ReplayError::MaskedMessage(index + 1 - answers))?;
+        if replaying.send(recorded.kind, payload).await.is_err() {
             break;
         }
     }
     let answers = session.messages.iter().filter(|recorded| recorded.from == Side::Server).count();
     replaying.receive_messages(answers).await?;
-    replaying.end(session.end.as_ref()).await
+    let mut now = replaying.end(session.end.as_ref()).await?;
+    if session.messages.iter().any(|message| !message.masked.is_empty()) {
+        now.mask();
+    }
+    Ok(now)
 }
 
 /// The time divided by `factor`, at most one day.
@@ -240,14 +260,13 @@ impl Replaying {
         Ok(true)
     }
 
-    async fn send(&mut self, recorded: &SessionMessage, values: &VariableValues<'_>) -> Result<(), ClientSendError> {
-        let payload = values.fill(recorded);
+    async fn send(&mut self, kind: MessageKind, payload: Vec<u8>) -> Result<(), ClientSendError> {
         let message = match std::str::from_utf8(&payload) {
-            Ok(text) if recorded.kind == MessageKind::Text => Message::Text(text),
+            Ok(text) if kind == MessageKind::Text => Message::Text(text),
             _ => Message::Binary(&payload),
         };
         self.socket.send(message).await?;
-        self.record(Side::Client, recorded.kind, payload);
+        self.record(Side::Client, kind, payload);
         Ok(())
     }
 
@@ -259,6 +278,7 @@ impl Replaying {
             kind,
             message_bytes: payload.len() as u64,
             payload: payload.into(),
+            masked: Vec::new(),
         });
     }
 

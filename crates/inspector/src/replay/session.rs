@@ -1,12 +1,15 @@
 //! The messages of one connection, as a session to replay or compare. Control frames are left out, and also messages
 //! that a rule dropped.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::Response;
+use wingbeat_transport::Redaction;
 use wingbeat_websocket::MessageKind;
 
+use crate::masking::{self, SecretNames};
 use crate::record::{Connection, End, Entry, Frame, Handshake, Origin, Side, Timestamp};
 
 /// The messages of one connection.
@@ -33,6 +36,8 @@ pub struct SessionMessage {
     pub message_bytes: u64,
     /// The content. In a recording, secrets may be masked, and the end is missing if the message was too long.
     pub payload: Bytes,
+    /// The parts of the content that hide secrets, in order.
+    pub masked: Vec<Range<usize>>,
 }
 
 impl SessionMessage {
@@ -74,6 +79,16 @@ impl Session {
         Self { messages, ..Self::of_connection(connection) }
     }
 
+    /// Masks the usual secrets in the messages, as a recorder does.
+    pub fn mask(&mut self) {
+        let names = SecretNames::new(Redaction::default());
+        for message in &mut self.messages {
+            let mut payload = message.payload.to_vec();
+            message.masked = masking::union(masking::mask(&mut payload, &names), &message.masked);
+            message.payload = payload.into();
+        }
+    }
+
     fn of_connection(connection: &Connection) -> Self {
         Self { handshake: connection.handshake.clone(), messages: Vec::new(), end: connection.end.clone() }
     }
@@ -113,5 +128,6 @@ fn session_message(frame: &Frame, opened_at: Timestamp) -> Option<SessionMessage
         kind: message.kind,
         message_bytes: message.message_bytes,
         payload: message.payload.clone(),
+        masked: frame.masked.clone(),
     })
 }

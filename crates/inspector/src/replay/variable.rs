@@ -10,6 +10,7 @@ use serde_json::Value;
 use wingbeat_websocket::MessageKind;
 
 use super::session::{Session, SessionMessage};
+use crate::masking::{UNKNOWN, with_unknown_bytes};
 use crate::record::{Handshake, Side};
 
 /// A value that a replay sends instead of the recorded one.
@@ -71,12 +72,13 @@ impl<'v> VariableValues<'v> {
         Self { variables, learned: Vec::new(), seen: 0 }
     }
 
-    /// The URL to connect to: `url` with the recorded path and query, if it has no path.
-    pub(super) fn address(&self, then: &Handshake, url: &str) -> String {
+    /// The URL to connect to: `url` with the recorded path and query, if it has no path. If a masked value would remain
+    /// in these, the error has its part of the URL, such as `token=***`.
+    pub(super) fn address(&self, then: &Handshake, url: &str) -> Result<String, String> {
         let (_, rest) = url.split_once("://").unwrap_or(("", url));
         let is_bare = rest.find(['/', '?']).is_none_or(|at| &rest[at..] == "/");
         if !is_bare {
-            return url.to_owned();
+            return Ok(url.to_owned());
         }
         let (_, recorded) = then.url.split_once("://").unwrap_or(("", &then.url));
         let mut resource = Cow::Borrowed(recorded.find(['/', '?']).map_or("", |at| &recorded[at..]));
@@ -86,7 +88,10 @@ impl<'v> VariableValues<'v> {
             let filled = parameter.replace_all(&resource, |found: &Captures<'_>| format!("{}{value}", &found[1]));
             resource = Cow::Owned(filled.into_owned());
         }
-        format!("{}{resource}", url.trim_end_matches('/'))
+        match resource.split(['/', '?', '&', ';']).find(|part| part.contains("***")) {
+            Some(masked) => Err(masked.to_owned()),
+            None => Ok(format!("{}{resource}", url.trim_end_matches('/'))),
+        }
     }
 
     /// Compares the server's messages in the recording (`then`) and in the replay (`now`), and stores the new values of
@@ -97,13 +102,16 @@ impl<'v> VariableValues<'v> {
         for (was, is) in pairs.skip(self.seen) {
             self.seen += 1;
             let read = |message: &SessionMessage| serde_json::from_slice::<Value>(&message.payload).ok();
+            let has_masks = !was.masked.is_empty();
             let Some(was) = read(was) else { continue };
             let Some(is) = read(is) else { continue };
             for name in names.clone() {
                 if let Some(Value::String(was)) = find(&was, name)
                     && let Some(Value::String(is)) = find(&is, name)
                 {
-                    let known = Value::from(was.as_str()).to_string();
+                    let is_masked = has_masks && was.bytes().all(|byte| byte == b'*');
+                    let was = if is_masked { unknown_text(was.len()) } else { was.clone() };
+                    let known = Value::from(was).to_string();
                     self.learned.retain(|(earlier, _)| *earlier != known);
                     self.learned.push((known, Value::from(is.as_str()).to_string()));
                 }
@@ -111,12 +119,23 @@ impl<'v> VariableValues<'v> {
         }
     }
 
-    /// The payload to send instead of that of the recorded `message`.
-    pub(super) fn fill(&self, message: &SessionMessage) -> Vec<u8> {
-        let mut text = match std::str::from_utf8(&message.payload) {
-            Ok(text) if message.kind == MessageKind::Text => self.replace_learned(text),
-            _ => return message.payload.to_vec(),
+    /// Whether some variables get their values from the server, so that they are not known before the replay.
+    pub(super) fn learns(&self) -> bool {
+        self.variables.iter().any(|variable| variable.value.is_none())
+    }
+
+    /// The payload to send instead of that of the recorded `message`. `None` if a masked value would remain in it.
+    pub(super) fn fill(&self, message: &SessionMessage) -> Option<Vec<u8>> {
+        let recorded = with_unknown_bytes(&message.payload, &message.masked);
+        let filled = match std::str::from_utf8(&recorded) {
+            Ok(text) if message.kind == MessageKind::Text => self.fill_text(text).into_bytes(),
+            _ => recorded,
         };
+        (message.masked.is_empty() || !filled.contains(&UNKNOWN)).then_some(filled)
+    }
+
+    fn fill_text(&self, text: &str) -> String {
+        let mut text = self.replace_learned(text);
         for Variable { value, member, .. } in self.variables {
             let Some(value) = value else { continue };
             let filled = member.replace_all(&text, |found: &Captures<'_>| {
@@ -128,7 +147,7 @@ impl<'v> VariableValues<'v> {
             });
             text = filled.into_owned();
         }
-        text.into_bytes()
+        text
     }
 
     /// Replaces the recorded values in `text` with those that the server has sent in the replay. It makes only one
@@ -153,6 +172,10 @@ impl<'v> VariableValues<'v> {
     }
 }
 
+fn unknown_text(bytes: usize) -> String {
+    std::iter::repeat_n(char::from(UNKNOWN), bytes).collect()
+}
+
 /// The first field with this name, at any depth.
 fn find<'j>(value: &'j Value, name: &str) -> Option<&'j Value> {
     match value {
@@ -170,7 +193,8 @@ mod tests {
 
     fn message(from: Side, text: &str) -> SessionMessage {
         let payload = text.to_owned().into_bytes().into();
-        SessionMessage { from, at: Duration::ZERO, kind: MessageKind::Text, message_bytes: text.len() as u64, payload }
+        let message_bytes = text.len() as u64;
+        SessionMessage { from, at: Duration::ZERO, kind: MessageKind::Text, message_bytes, payload, masked: Vec::new() }
     }
 
     #[test]
@@ -183,7 +207,7 @@ mod tests {
             (r#"{"tokens":"x","session":"y"}"#, r#"{"tokens":"x","session":"y"}"#),
             ("no JSON", "no JSON"),
         ] {
-            assert_eq!(String::from_utf8(values.fill(&message(Side::Client, text))).unwrap(), expected);
+            assert_eq!(String::from_utf8(values.fill(&message(Side::Client, text)).unwrap()).unwrap(), expected);
         }
         let then = Handshake { url: "wss://old/socket?token=***&vsn=2&id=1".to_owned(), ..Handshake::default() };
         for (url, expected) in [
@@ -191,7 +215,7 @@ mod tests {
             ("ws://new/", "ws://new/socket?token=a%22b&vsn=2&id=7"),
             ("ws://new/other?token=***", "ws://new/other?token=***"),
         ] {
-            assert_eq!(values.address(&then, url), expected);
+            assert_eq!(values.address(&then, url).unwrap(), expected);
         }
         assert_eq!("=x".parse::<Variable>().unwrap_err(), InvalidVariable);
     }
@@ -203,7 +227,7 @@ mod tests {
         let session = |text| Session { messages: vec![message(Side::Server, text)], ..Session::default() };
         values.learn(&session(r#"[{"session":"old","x":"old"}]"#), &session(r#"[{"x":"x","session":"new"}]"#));
         let filled = values.fill(&message(Side::Client, r#"{"in":"old","not":"older"}"#));
-        assert_eq!(String::from_utf8(filled).unwrap(), r#"{"in":"new","not":"older"}"#);
+        assert_eq!(String::from_utf8(filled.unwrap()).unwrap(), r#"{"in":"new","not":"older"}"#);
     }
 
     #[test]
@@ -213,6 +237,6 @@ mod tests {
         let session = |text| Session { messages: vec![message(Side::Server, text)], ..Session::default() };
         values.learn(&session(r#"{"session":"A","room":"B"}"#), &session(r#"{"session":"B","room":"C"}"#));
         let filled = values.fill(&message(Side::Client, r#"["A","B","é","A"]"#));
-        assert_eq!(String::from_utf8(filled).unwrap(), r#"["B","C","é","B"]"#);
+        assert_eq!(String::from_utf8(filled.unwrap()).unwrap(), r#"["B","C","é","B"]"#);
     }
 }

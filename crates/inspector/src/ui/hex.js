@@ -1,11 +1,48 @@
-// Converts bytes to hexadecimal digits and base64, and back.
+// Converts bytes to text, hexadecimal digits and base64, and back. Masked bytes never look like real ones.
+
+/** The start and the end of each part of a payload that hides a secret. @typedef {[number, number][]} Masked */
+
+/** Stands for a masked secret in a text. */
+export const MASKED = "‹masked›";
+/** Stands for the digits of a masked byte. */
+export const MASKED_BYTE = "**";
 
 /** Bytes per line of a dump, and per group within a line. */
 export const LINE_BYTES = 16;
 const GROUP_BYTES = 8;
+const STAR = 0x2a;
 
 /** A byte as two digits. @param {number} byte */
 export const digits = (byte) => byte.toString(16).padStart(2, "0");
+
+/**
+ * The digits of the bytes from `start` to `end`.
+ * @param {Uint8Array} bytes
+ * @param {Masked} masked
+ */
+export function digitsOf(bytes, masked, start = 0, end = bytes.length) {
+  const all = Array.from(bytes.subarray(start, end), digits);
+  for (const [from, to] of masked) all.fill(MASKED_BYTE, Math.max(0, from - start), Math.max(0, to - start));
+  return all;
+}
+
+/**
+ * The texts before, between and after the masked secrets. The quotes around a masked number are a part of them.
+ * @param {Uint8Array} bytes
+ * @param {Masked} masked
+ */
+export function textsAround(bytes, masked) {
+  const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+  const texts = [];
+  let copied = 0;
+  for (const [start, end] of masked) {
+    const mask = bytes.subarray(start, end);
+    if (!mask.includes(STAR)) continue;
+    texts.push(decoder.decode(bytes.subarray(copied, start + mask.indexOf(STAR))));
+    copied = start + mask.lastIndexOf(STAR) + 1;
+  }
+  return [...texts, decoder.decode(bytes.subarray(copied))];
+}
 
 /** A byte as an ASCII character, or a dot if it is not printable. @param {number} byte */
 const letter = (byte) => (byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : ".");
@@ -15,25 +52,26 @@ const letter = (byte) => (byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte
  * @param {Uint8Array} bytes
  * @param {number} line
  * @param {number} [width] in bytes; a multiple of `GROUP_BYTES`
+ * @param {Masked} [masked]
  * @returns {[string, string, string]}
  */
-export function hexLine(bytes, line, width = LINE_BYTES) {
+export function hexLine(bytes, line, width = LINE_BYTES, masked = []) {
   const start = line * width;
   const part = [...bytes.subarray(start, start + width)];
   const groups = Array.from({ length: width / GROUP_BYTES }, (_, group) => {
-    const own = part.slice(group * GROUP_BYTES, (group + 1) * GROUP_BYTES);
-    return own
-      .map(digits)
+    const first = start + group * GROUP_BYTES;
+    return digitsOf(bytes, masked, first, first + GROUP_BYTES)
       .join(" ")
       .padEnd(GROUP_BYTES * 3 - 1);
   });
   return [start.toString(16).padStart(6, "0"), groups.join("  "), part.map(letter).join("")];
 }
 
-/** Returns the whole dump as text. @param {Uint8Array} bytes */
-export function hexDump(bytes) {
+/** Returns the whole dump as text. @param {Uint8Array} bytes @param {Masked} [masked] */
+export function hexDump(bytes, masked = []) {
   const lines = Math.ceil(bytes.length / LINE_BYTES);
-  return Array.from({ length: lines }, (_, line) => hexLine(bytes, line).join("  ").trimEnd()).join("\n");
+  const line = (/** @type {number} */ index) => hexLine(bytes, index, LINE_BYTES, masked).join("  ").trimEnd();
+  return Array.from({ length: lines }, (_, index) => line(index)).join("\n");
 }
 
 /**

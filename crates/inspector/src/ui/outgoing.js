@@ -1,6 +1,6 @@
 // Converts the form for sending to requests to the server, and a recorded message to the values of the form.
 
-import { digits, fromBase64, parseHex, toBase64 } from "./hex.js";
+import { digits, digitsOf, fromBase64, MASKED, MASKED_BYTE, parseHex, textsAround, toBase64 } from "./hex.js";
 import { readJson, writeJson } from "./json.js";
 
 /** @typedef {import("./protocol.js").Opened} Opened */
@@ -29,13 +29,13 @@ import { readJson, writeJson } from "./json.js";
 export function outgoing(connection, from, draft) {
   switch (draft.kind) {
     case "channel":
-      return ["send", { connection, from, kind: "text", text: channelMessage(draft) }];
+      return ["send", { connection, from, kind: "text", text: unmasked(channelMessage(draft), MASKED) }];
     case "text":
-      return ["send", { connection, from, kind: "text", text: draft.text ?? "" }];
+      return ["send", { connection, from, kind: "text", text: unmasked(draft.text ?? "", MASKED) }];
     case "binary":
-      return ["send", { connection, from, kind: "binary", base64: toBase64(parseHex(draft.hex ?? "")) }];
+      return ["send", { connection, from, kind: "binary", base64: toBase64(bytesOf(draft)) }];
     case "raw": {
-      const frame = parseHex(draft.hex ?? "");
+      const frame = bytesOf(draft);
       if (frame.length === 0) throw new Error("Expected the bytes of a frame, found none.");
       return ["sendRaw", { connection, from, hex: [...frame].map(digits).join("") }];
     }
@@ -43,6 +43,15 @@ export function outgoing(connection, from, draft) {
       throw new Error(`Cannot send a message of kind "${draft.kind}".`);
   }
 }
+
+/** Returns `text`, or throws if it has the `mark` of a masked secret. @param {string} text @param {string} mark */
+function unmasked(text, mark) {
+  if (text.includes(mark)) throw new Error(`The message has a masked secret. Replace ${mark} with the real value.`);
+  return text;
+}
+
+/** @param {Draft} draft */
+const bytesOf = ({ hex = "" }) => parseHex(unmasked(hex, MASKED_BYTE));
 
 /** A message in version 2 of Phoenix's wire format: `[join_ref, ref, topic, event, payload]`. @param {Draft} draft */
 function channelMessage({ topic = "", event = "", payload = "", joinRef = "", ref = "" }) {
@@ -59,14 +68,14 @@ function channelMessage({ topic = "", event = "", payload = "", joinRef = "", re
 
 /**
  * Returns the draft that would send a recorded message again, or `null` if the message was not recorded completely.
- * Secrets stay masked.
+ * The user must replace its masked secrets before it can be sent.
  * @param {Opened} opened
  * @returns {Draft & {from: Side} | null}
  */
-export function draftOf({ row, views }) {
+export function draftOf({ row, views, masked = [] }) {
   const bytes = fromBase64(views.find(({ name }) => name === "Base64")?.text ?? "");
   if (row.from === undefined || row.fragments === 0 || bytes.length < row.message_bytes) return null;
-  const text = new TextDecoder().decode(bytes);
+  const text = textsAround(bytes, masked).join(MASKED);
   const { from, kind } = row;
   const said = views.some(({ name, tree }) => name === "JSON" && tree) ? readJson(text) : null;
   if (Array.isArray(said) && said.length === 5 && typeof said[2] === "string" && typeof said[3] === "string") {
@@ -75,5 +84,5 @@ export function draftOf({ row, views }) {
     return { from, ...draft, joinRef: joinRef ?? "", ref: ref ?? "" };
   }
   const isText = kind === "text" || (kind === "continuation" && !text.includes("\ufffd"));
-  return isText ? { from, kind: "text", text } : { from, kind: "binary", hex: [...bytes].map(digits).join(" ") };
+  return isText ? { from, kind: "text", text } : { from, kind: "binary", hex: digitsOf(bytes, masked).join(" ") };
 }

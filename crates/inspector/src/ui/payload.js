@@ -3,12 +3,13 @@
 
 import { element } from "./element.js";
 import { count, counted } from "./figures.js";
-import { fromBase64, hexDump, hexLine, LINE_BYTES } from "./hex.js";
+import { fromBase64, hexDump, hexLine, LINE_BYTES, MASKED, MASKED_BYTE, textsAround } from "./hex.js";
 import { readJson, writeJson } from "./json.js";
 import { List } from "./list.js";
 import { Tabs } from "./tabs.js";
 import { tree } from "./tree.js";
 
+/** @typedef {import("./hex.js").Masked} Masked */
 /** @typedef {import("./protocol.js").Opened} Opened */
 /**
  * A view of the payload: its name, and functions that show and copy it.
@@ -69,63 +70,87 @@ export function payload(opened, copy, actions) {
     "div",
     { class: "payload-views" },
     element("div", { class: "row" }, list, element("span", { class: "buttons" }, ...actions, button)),
+    ...maskedNote(opened.masked ?? []),
     panel,
   );
 }
 
+/** @param {Masked} masked */
+function maskedNote(masked) {
+  if (masked.length === 0) return [];
+  const secrets = element("mark", `${counted(masked.length, "secret")} masked`);
+  return [element("p", { class: "hint" }, secrets, ` as ${MASKED} in text, and as ${MASKED_BYTE} in bytes.`)];
+}
+
 /** @param {Opened} opened @returns {PayloadView[]} */
-function viewsOf({ row, views, diff }) {
-  const bytes = views.find(({ name }) => name === "Base64")?.text;
+function viewsOf({ row, views, diff, keptBytes, masked = [] }) {
+  const bytes = fromBase64(views.find(({ name }) => name === "Base64")?.text ?? "");
   const written = views.find(({ name }) => name === "Text")?.text;
+  const encoded = (/** @type {string} */ text) => new TextEncoder().encode(text);
+  // A decoded value has no position in the payload, so only its form tells whether it is masked.
+  const marked = (/** @type {string} */ json) =>
+    masked.length > 0 ? json.replace(/(?<=")\*+(?=")|\*{3,}/g, MASKED) : json;
   const shownViews = views.map(({ name, text, tree: value }) => {
-    if (name === "Hex" && bytes) return hexView(fromBase64(bytes), row.message_bytes);
-    if (name === "JSON" && written) return jsonView(written);
+    if (name === "Hex" && bytes.length > 0) return hexView(bytes, row.message_bytes, masked);
+    // The page parses JSON from the original text, which has the order of the fields and the digits of the numbers.
+    if (name === "JSON" && written) return treeView(name, textsAround(encoded(written), masked).join(MASKED));
     if (value !== undefined && value !== null)
-      return {
-        name,
-        show: () => element("div", { class: "sheet tree code" }, tree(value)),
-        copy: () => JSON.stringify(value, null, 2),
-      };
+      return treeView(name, marked(typeof value === "string" ? value : JSON.stringify(value)));
+    if (name === "Base64") {
+      const notes = masked.length > 0 ? ["This encodes stars in place of the masked bytes"] : [];
+      return textView(name, [text ?? ""], [...cut(bytes.length, row.message_bytes), ...notes]);
+    }
     // A name can have a comma: the first part names the tab, and the rest is a sentence to show above the text.
     const [short = "", ...notes] = name.split(", ");
-    const shown = name === "Base64" ? fromBase64(text ?? "") : new TextEncoder().encode(text ?? "");
-    // Check for a truncated payload only if no bytes were replaced, because replacements change the length of the text.
-    if (notes.length === 0) notes.push(...cut(shown, row.message_bytes));
-    const note = notes.length > 0 ? [element("p", { class: "hint" }, `${notes.join(", ")}.`)] : [];
-    const show = () => element("div", ...note, element("pre", { tabindex: 0, class: "sheet code" }, text ?? ""));
-    return { name: short, show, copy: () => text ?? "" };
+    if (masked.length === 0) {
+      const shownBytes = keptBytes ?? encoded(text ?? "").length;
+      return textView(short, [text ?? ""], [...cut(shownBytes, row.message_bytes), ...notes]);
+    }
+    // If bytes were replaced in the text, the positions of the masks apply only to the bytes.
+    const shown = notes.length > 0 ? bytes : encoded(text ?? "");
+    return textView(short, textsAround(shown, masked), [...cut(shown.length, row.message_bytes), ...notes]);
   });
   if (!diff || diff.length === 0) return shownViews;
   const copy = () => diff.map((line) => line.join(" ")).join("\n");
   return [...shownViews, { name: "Changes", show: () => changes(diff), copy }];
 }
 
-/**
- * The view "JSON": a tree that the page parses from the original text, because the tree that the server sends may have
- * rounded numbers.
- * @param {string} text
- * @returns {PayloadView}
- */
-function jsonView(text) {
-  const value = readJson(text);
+/** @param {string} name @param {string} json @returns {PayloadView} */
+function treeView(name, json) {
+  const value = readJson(json);
   return {
-    name: "JSON",
+    name,
     show: () => element("div", { class: "sheet tree code" }, tree(value)),
     copy: () => writeJson(value, 2),
   };
 }
 
-/** Returns a note if the payload is shown only in part. @param {Uint8Array} shown @param {number} all */
-const cut = (shown, all) =>
-  shown.length < all ? [`The first ${count(shown.length)} of ${counted(all, "byte")}`] : [];
+/**
+ * @param {string} name
+ * @param {string[]} texts the texts around the masked secrets
+ * @param {string[]} notes sentences to show above the text
+ * @returns {PayloadView}
+ */
+function textView(name, texts, notes) {
+  const show = () => {
+    const hints = notes.length > 0 ? [element("p", { class: "hint" }, `${notes.join(". ")}.`)] : [];
+    const parts = texts.flatMap((text, index) => (index === 0 ? [text] : [element("mark", MASKED), text]));
+    return element("div", ...hints, element("pre", { tabindex: 0, class: "sheet code" }, ...parts));
+  };
+  return { name, show, copy: () => texts.join(MASKED) };
+}
+
+/** Returns a note if only some bytes of the payload are shown. @param {number} shown @param {number} all */
+const cut = (shown, all) => (shown < all ? [`The first ${count(shown)} of ${counted(all, "byte")}`] : []);
 
 /**
  * A hexadecimal dump of any length.
  * @param {Uint8Array} bytes
  * @param {number} all the size of the whole payload
+ * @param {Masked} masked
  * @returns {PayloadView}
  */
-function hexView(bytes, all) {
+function hexView(bytes, all, masked) {
   const show = () => {
     const body = element("div", { class: "dump-lines" });
     const attributes = { class: "sheet dump code", tabindex: 0, role: "group", "aria-label": "Bytes" };
@@ -142,17 +167,17 @@ function hexView(bytes, all) {
         return element("div", { class: "dump-line" }, element("span", { class: "hint" }), element("span"), letters);
       },
       draw: (line, index) => {
-        for (const [part, text] of hexLine(bytes, index, width).entries()) {
+        for (const [part, text] of hexLine(bytes, index, width, masked).entries()) {
           const cell = line.children[part];
           if (cell && cell.textContent !== text) cell.textContent = text;
         }
       },
       resized: fit,
     });
-    const notes = cut(bytes, all).map((note) => element("p", { class: "hint" }, `${note}.`));
+    const notes = cut(bytes.length, all).map((note) => element("p", { class: "hint" }, `${note}.`));
     return element("div", ...notes, scroller);
   };
-  return { name: "Hex", show, copy: () => hexDump(bytes) };
+  return { name: "Hex", show, copy: () => hexDump(bytes, masked) };
 }
 
 /**

@@ -6,9 +6,19 @@ use super::row::code_with_name;
 use crate::decode::{Decoded, Protocol, counted, decode};
 use crate::record::Frame;
 
-/// Describes a frame. For the last frame of a message, the result is the decoded message.
+/// Describes a frame. For the last frame of a message, the result is the decoded message. If the frame has masked
+/// secrets, the summary begins with `[masked]`.
 #[must_use]
 pub fn meaning(protocol: Option<Protocol>, frame: &Frame) -> Decoded {
+    let mut decoded = describe(protocol, frame);
+    if !frame.masked.is_empty() {
+        decoded.summary.insert_str(0, "[masked] ");
+        decoded.parts.push(("masked", counted(frame.masked.len() as u64, "secret")));
+    }
+    decoded
+}
+
+fn describe(protocol: Option<Protocol>, frame: &Frame) -> Decoded {
     if let Some(message) = &frame.message {
         return decode(protocol, frame.from, message);
     }

@@ -124,10 +124,11 @@ fn read_headers<'a>(input: &mut ByteCursor<'a>) -> Option<Vec<(&'a str, &'a str)
     Some(headers)
 }
 
-/// Reads the body and the zero byte after it. Without a `content_length`, or if the message was truncated, the body
-/// ends at the first zero byte or at the end of the input.
+/// Reads the body and the zero byte after it. Without a `content_length` that fits, the body ends at the first zero
+/// byte or at the end of the input. Truncating a message changes its length, and so does masking an escape in SockJS.
 fn read_body<'a>(input: &mut ByteCursor<'a>, content_length: Option<usize>) -> &'a [u8] {
-    match content_length.and_then(|length| input.take(length)) {
+    let fits = |length: &usize| matches!(input.0.get(*length), None | Some(0));
+    match content_length.filter(fits).and_then(|length| input.take(length)) {
         Some(body) => {
             input.until(0);
             body

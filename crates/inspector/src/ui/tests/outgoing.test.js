@@ -63,3 +63,25 @@ test("cl_in14_what_was_said_can_be_said_again", () => {
   assert.equal(draftOf(opened("cut sho", { message_bytes: 9 }, null)), null);
   assert.equal(draftOf(opened("", { kind: "ping", fragments: 0 }, null)), null);
 });
+
+test("a_masked_secret_is_not_sent_until_the_user_replaces_it", () => {
+  const again = (/** @type {string} */ text, /** @type {number[][]} */ masked, kind = "text", isJson = false) => {
+    const views = [
+      { name: "JSON", tree: isJson },
+      { name: "Base64", text: btoa(text) },
+    ];
+    const opened = { row: row({ message_bytes: text.length, kind }), views, masked };
+    return draftOf(/** @type {any} */ (opened)) ?? assert.fail("no draft");
+  };
+  const text = again('{"a":"***","pin":"**"}', [[17, 21]]);
+  assert.equal(text.text, '{"a":"***","pin":"‹masked›"}');
+  const channel = again('["1","1","room:a","phx_join",{"token":"***"}]', [[39, 42]], "text", true);
+  assert.equal(channel.kind, "channel");
+  const binary = again("*\xa2**", [[1, 4]], "binary");
+  assert.equal(binary.hex, "2a ** ** **");
+  for (const draft of [text, channel, binary, { ...binary, kind: "raw" }]) {
+    assert.throws(() => outgoing(1, "client", draft), /masked secret/);
+  }
+  const [, sent] = outgoing(1, "client", { ...text, text: '{"a":"***","pin":1234}' });
+  assert.deepEqual(sent, { connection: 1, from: "client", kind: "text", text: '{"a":"***","pin":1234}' });
+});

@@ -24,11 +24,16 @@ pub(super) fn lines(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> 
     lines.push(Line::default());
     let origin = row.origin.map(|origin| ("origin", format!("{origin} by the inspector")));
     let latency = row.latency.map(|latency| ("answered after", took(latency)));
+    let sizes = if frame.has_header() {
+        format!("{} on the wire, {} as a message", size(row.wire_bytes), size(row.message_bytes))
+    } else {
+        size(row.message_bytes)
+    };
     let values = [
         ("time", format!("{} {} UTC", date(frame.at), time_of_day(row.at))),
         ("since open", format!("{:.6} s", row.since_open)),
         ("since previous", format!("{:.6} s", row.since_previous)),
-        ("size", format!("{} on the wire, {} as a message", size(row.wire_bytes), size(row.message_bytes))),
+        ("size", sizes),
     ];
     let values = latency.into_iter().chain(origin).chain(values);
     lines.extend(values.map(|(name, value)| named(name, &value, TextRole::Plain, theme)));

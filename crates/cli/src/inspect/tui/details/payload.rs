@@ -1,5 +1,7 @@
 //! The views "Text", "Tree" and "Hex" of a payload.
 
+use std::ops::Range;
+
 use ratatui::text::{Line, Span};
 use wingbeat::inspector::decode::View;
 
@@ -37,28 +39,34 @@ pub(super) fn hex(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> {
     let mut lines = remarks(details, theme);
     let content = details.frame.content();
     if let Some(content) = content {
-        lines.extend(dump(content, theme));
+        lines.extend(dump(content, &details.frame.masked, theme));
     }
     if let Some(payload) = details.frame.payload.as_ref().filter(|payload| Some(*payload) != content) {
         lines.push(Line::default());
         lines.push(remark("this frame alone, as it was on the wire but for its mask:", theme));
-        lines.extend(dump(payload, theme));
+        lines.extend(dump(payload, &[], theme));
     }
     lines
 }
 
-fn dump(bytes: &[u8], theme: Theme) -> impl Iterator<Item = Line<'static>> {
+/// A hexadecimal dump, with `**` for each masked byte.
+fn dump(bytes: &[u8], masked: &[Range<usize>], theme: Theme) -> impl Iterator<Item = Line<'static>> {
     View::new(bytes).hex(0..MAX_LINES).into_iter().map(move |line| {
+        let is_masked =
+            |at| masked.get(masked.partition_point(|range| range.end <= at)).is_some_and(|range| range.start <= at);
+        let digits =
+            line.hex.split(' ').zip(line.offset..).map(|(digits, at)| if is_masked(at) { "**" } else { digits });
+        let digits = digits.collect::<Vec<_>>().join(" ");
         vec![
             Span::styled(format!("{:06x}  ", line.offset), theme.style(TextRole::Faint)),
-            Span::raw(format!("{:47}  ", line.hex)),
+            Span::raw(format!("{digits:47}  ")),
             Span::styled(line.text, theme.style(TextRole::Value)),
         ]
         .into()
     })
 }
 
-/// Explains why the payload is missing, empty or cut.
+/// Explains why the payload is missing, empty, cut or masked.
 fn remarks(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> {
     let frame = &details.frame;
     let Some(content) = frame.content() else {
@@ -69,8 +77,13 @@ fn remarks(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> {
         return vec![remark("the payload is empty", theme)];
     }
     let kept = content.len() as u64;
+    let mut lines = Vec::new();
     if kept < whole {
-        return vec![remark(format!("the first {} of {}", count(kept), counted(whole, "byte")), theme)];
+        lines.push(remark(format!("the first {} of {}", count(kept), counted(whole, "byte")), theme));
     }
-    Vec::new()
+    if !frame.masked.is_empty() {
+        let secrets = counted(frame.masked.len() as u64, "secret");
+        lines.push(Line::styled(format!("masked: {secrets}, shown as *"), theme.style(TextRole::Strong)));
+    }
+    lines
 }
