@@ -11,6 +11,7 @@ mod differential;
 mod handshake;
 mod incoming;
 mod inflater;
+mod masking;
 mod negotiation;
 mod pem;
 mod rooms;
@@ -25,6 +26,7 @@ pub use differential::differential;
 pub use handshake::handshake;
 pub use incoming::incoming;
 pub use inflater::inflater;
+pub use masking::masking;
 pub use negotiation::negotiation;
 pub use pem::pem;
 pub use rooms::rooms;
@@ -59,6 +61,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("jwt", jwt),
     ("negotiation", negotiation),
     ("log_control", log_control),
+    ("masking", masking),
     ("packet", packet),
     ("pem", pem),
     ("phoenix", phoenix),
