@@ -77,16 +77,21 @@ const fn arrow(from: Side) -> char {
 fn opening(connection: &Connection) -> String {
     let client = connection.client.map(|client| format!(" from {client}")).unwrap_or_default();
     let faults: String = connection.handshake.faults.iter().map(|fault| format!(" ! {}", readable(fault))).collect();
-    format!("{}{client}: {}{faults}", readable(&connection.handshake.url), connection.handshake.status)
+    let status = match connection.handshake.status {
+        0 => String::new(),
+        status => format!(": {status}"),
+    };
+    format!("{}{client}{status}{faults}", readable(&connection.handshake.url))
 }
 
 fn ending(end: &End, refusal: Option<u16>) -> String {
     let reason = if end.reason.is_empty() { String::new() } else { format!(" {}", readable(&end.reason)) };
     let by = end.by.map(|side| format!(" by the {}", side.name())).unwrap_or_default();
     let cause = end.cause.as_ref().map(|cause| format!(": {}", readable(cause))).unwrap_or_default();
+    let code = end.known_code().map(|code| format!(" with {code}")).unwrap_or_default();
     match refusal {
         Some(status) => format!("refused with {status}"),
-        None => format!("closed with {}{reason}{by}{cause}", end.code),
+        None => format!("closed{code}{reason}{by}{cause}"),
     }
 }
 

@@ -83,6 +83,6 @@ export function draftOf({ row, views, masked = [] }) {
     const draft = { kind: "channel", topic, event, payload: writeJson(payload, 2) };
     return { from, ...draft, joinRef: joinRef ?? "", ref: ref ?? "" };
   }
-  const isText = kind === "text" || (kind === "continuation" && !text.includes("\ufffd"));
-  return isText ? { from, kind: "text", text } : { from, kind: "binary", hex: digitsOf(bytes, masked).join(" ") };
+  if (kind === "text") return { from, kind: "text", text };
+  return { from, kind: "binary", hex: digitsOf(bytes, masked).join(" ") };
 }
