@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::value::to_raw_value;
 use wingbeat_phoenix::{IntoPayload, Payload, RawEvent, RawPayload, Topic};
 
+use crate::discards::DiscardLog;
 use crate::error::{BoxError, ChannelError, PushError};
 use crate::history::{HistoryOptions, HistoryState};
 use crate::inbox::{DriverCommand, Responder};
@@ -54,13 +55,15 @@ struct ChannelInner {
     id: ChannelId,
     topic: Topic,
     socket: Arc<SocketInner>,
+    discards: Arc<DiscardLog>,
 }
 
 impl Channel {
     pub(crate) fn new(socket: Arc<SocketInner>, topic: Topic, payload: ParamSource<Payload>) -> Self {
         let id = socket.next_id();
         socket.inbox.send(DriverCommand::Add { channel: id, topic: topic.clone(), payload });
-        Self(Arc::new(ChannelInner { id, topic, socket }))
+        let discards = Arc::new(DiscardLog::new(topic.clone()));
+        Self(Arc::new(ChannelInner { id, topic, socket, discards }))
     }
 
     /// Returns the topic.
@@ -143,7 +146,7 @@ impl Channel {
     }
 
     fn join_with(&self, timeout: Option<Duration>) -> Push {
-        let (answer, push) = Push::new();
+        let (answer, push) = Push::new(None);
         self.send(DriverCommand::Join { channel: self.0.id, timeout, answer: Responder::Push(answer) });
         push
     }
@@ -177,7 +180,7 @@ impl Channel {
     pub fn push_event(&self, event: impl Serialize) -> Push {
         match RawEvent::new(event) {
             Ok(RawEvent { event, payload }) => self.push(&event, payload),
-            Err(error) => Push::refused(PushError::Encode(Arc::new(error.into()))),
+            Err(error) => Push::refused(PushError::Encode(Arc::new(error.into())), self.0.discards.clone()),
         }
     }
 
@@ -186,11 +189,12 @@ impl Channel {
     pub fn push_within(&self, event: &str, payload: impl IntoPayload, timeout: Duration) -> Push {
         let payload = match payload.into_payload() {
             Ok(payload) => payload,
-            Err(error) => return Push::refused(PushError::Encode(Arc::new(error.into()))),
+            Err(error) => return Push::refused(PushError::Encode(Arc::new(error.into())), self.0.discards.clone()),
         };
-        let (answer, push) = Push::new();
+        let (answer, push) = Push::new(Some(self.0.discards.clone()));
+        let answer = Responder::Event(answer, self.0.discards.clone());
         let message = PushMessage { event: event.into(), payload, timeout };
-        self.send(DriverCommand::Push { channel: self.0.id, message, answer: Responder::Push(answer) });
+        self.send(DriverCommand::Push { channel: self.0.id, message, answer });
         push
     }
 
@@ -203,7 +207,7 @@ impl Channel {
     /// Answers to questions that are ready are sent first, too. You can join the topic again at once, and a Wingbeat
     /// server still handles the earlier pushes.
     pub fn leave(&self) -> Push {
-        let (answer, push) = Push::new();
+        let (answer, push) = Push::new(None);
         self.send(DriverCommand::Leave { channel: self.0.id, timeout: None, answer: Some(Responder::Push(answer)) });
         push
     }

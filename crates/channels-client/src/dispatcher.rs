@@ -17,7 +17,7 @@ use crate::error::{ChannelError, PushError, SocketError};
 use crate::history::HistoryState;
 use crate::inbox::{Inbox, Responder};
 use crate::listeners::{ChannelListener, ChannelListeners, SocketListeners};
-use crate::outage::{ConnectionLoss, Outage};
+use crate::outage::{ConnectionLoss, Outage, shown};
 use crate::param_source::ParamSource;
 use crate::questions::{HandlerAnswer, RunningHandlers, ServerQuestion};
 use crate::queue::{EventStreamQueue, ReceivedEvent};
@@ -98,7 +98,7 @@ impl ChannelEntry {
             && !matches!(error, PushError::NotSent(_))
             && !self.listeners.has(|listener| matches!(listener, ChannelListener::Join(..)))
         {
-            self.warn(&error.to_string(), "cannot join the channel; retrying");
+            self.warn(&shown(error), "cannot join the channel; retrying");
         }
         self.listeners.handle_joined(answer);
     }
@@ -107,7 +107,7 @@ impl ChannelEntry {
         if matches!(error, ChannelError::Server(_))
             && !self.listeners.has(|listener| matches!(listener, ChannelListener::Error(..)))
         {
-            self.warn(&error.to_string(), "the channel has failed; rejoining");
+            self.warn(&shown(error), "the channel has failed; rejoining");
         }
         self.listeners.handle_error(error);
     }
@@ -310,7 +310,7 @@ impl Dispatcher {
                     matches!(error, SocketError::TokenRefused) || matches!(error.status(), Some(401 | 403));
                 self.outage.handle_failure(error, is_rejection);
             }
-            _ => tracing::warn!(cause = error.to_string().as_str(), "a renewal has failed"),
+            _ => tracing::warn!(cause = shown(error).as_str(), "a renewal has failed"),
         }
     }
 

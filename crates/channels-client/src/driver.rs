@@ -29,7 +29,7 @@ use crate::error::{PushError, SocketError};
 use crate::inbox::{DriverCommand, Inbox, Responder};
 use crate::listeners::{ChannelListeners, SocketListener};
 use crate::options::{ClientSocketOptions, Transport};
-use crate::outage::Outage;
+use crate::outage::{Outage, shown};
 use crate::param_source::ParamSource;
 use crate::questions::HandlerAnswer;
 use crate::retry_after;
@@ -328,7 +328,7 @@ impl SocketDriver {
             }
             ConnectionProgress::Opened(Err(error)) => {
                 self.connection = DriverConnection::Down;
-                tracing::debug!(%error, "no connection");
+                tracing::debug!(error = shown(&error).as_str(), "no connection");
                 self.dispatcher.report(&error);
                 self.dispatcher.session.note_retry_after(retry_after::of_error(&error));
                 self.dispatcher.session.login.status = error.status();
@@ -440,7 +440,7 @@ impl SocketDriver {
                 self.dispatcher.session.reauth(call, payload, credentials.has_token(), now());
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot renew the socket before it expires");
+                tracing::warn!(error = shown(&error).as_str(), "cannot renew the socket before it expires");
                 self.dispatcher.listeners.handle_error(&error);
                 self.dispatcher.session.finish_renewal(call.round, &Err(PushError::Params(Arc::new(error))), now());
             }

@@ -7,14 +7,15 @@
 //! [state](Inbox::with_states), and the listeners when they check whether a callback [is removed](Inbox::removes).
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::{Notify, oneshot};
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_websocket::CloseCode;
 
+use crate::discards::DiscardLog;
 use crate::error::PushError;
 use crate::history::HistoryOptions;
 use crate::listeners::{ChannelListener, SocketListener};
@@ -105,16 +106,23 @@ impl DriverCommand {
 /// Where to send the reply to a push, a join or a ping.
 pub(crate) enum Responder {
     Push(oneshot::Sender<Result<Payload, PushError>>),
+    /// The sender for the reply to an event of the application, and the log for an error that nobody awaits.
+    Event(oneshot::Sender<Result<Payload, PushError>>, Arc<DiscardLog>),
     /// The sender for the round-trip time of a ping, and the time at which the ping was sent.
     Ping(oneshot::Sender<Result<Duration, PushError>>, Instant),
 }
 
 impl Responder {
-    /// Sends the reply. If the application has dropped the receiver, nothing happens.
+    /// Sends the reply. The application may have dropped the receiver.
     pub(crate) fn respond(self, answer: Result<Payload, PushError>, now: Instant) {
         match self {
             Self::Push(sender) => {
                 let _ = sender.send(answer);
+            }
+            Self::Event(sender, discards) => {
+                if let Err(Err(error)) = sender.send(answer) {
+                    discards.handle_unread(&error);
+                }
             }
             Self::Ping(sender, sent_at) => {
                 let round_trip = answer.map(|_| now.saturating_duration_since(sent_at));

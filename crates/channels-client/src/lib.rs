@@ -48,6 +48,7 @@ mod connection;
 mod credential_source;
 mod credentials;
 mod delays;
+mod discards;
 mod dispatcher;
 mod driver;
 mod error;

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use wingbeat_websocket::CloseCode;
+use wingbeat_websocket::hooks::redact;
 
 use crate::session::is_refusal;
 use crate::state::ConnectionEnd;
@@ -31,7 +32,7 @@ impl Outage {
         let is_news = if is_rejection { !self.has_logged_rejection } else { matches!(self.failures, 1 | LONG_OUTAGE) };
         self.has_logged_rejection |= is_rejection;
         if is_news {
-            let cause = cause.to_string();
+            let cause = shown(cause);
             tracing::warn!(
                 url = self.url.as_str(),
                 cause = cause.as_str(),
@@ -42,7 +43,7 @@ impl Outage {
 
     /// Call this if the socket won't reconnect, although the application has not disconnected it.
     pub(crate) fn handle_end(&self, cause: &dyn fmt::Display) {
-        let cause = cause.to_string();
+        let cause = shown(cause);
         tracing::warn!(
             url = self.url.as_str(),
             cause = cause.as_str(),
@@ -57,6 +58,14 @@ impl Outage {
         self.failures = 0;
         self.has_logged_rejection = false;
     }
+}
+
+/// The text of a cause for the log. An error of the application can quote a URL, so this masks each one.
+pub(crate) fn shown(cause: &dyn fmt::Display) -> String {
+    let text = cause.to_string();
+    let words: Vec<_> =
+        text.split(' ').map(|word| if word.contains("://") { redact::url(word) } else { word.to_owned() }).collect();
+    words.join(" ")
 }
 
 /// The end of a connection as the cause of an outage.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 use tracing::Level;
 use wingbeat_channels_client::{EventError, PushError, RawEvent, SocketState};
@@ -142,6 +142,87 @@ async fn a_channel_that_the_server_ends_is_logged_unless_the_application_expects
             assert!(warnings(&log).iter().all(|line| line.contains("kicked") && line.contains("room:1")));
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unsent_push_is_logged_unless_the_application_awaits_it() {
+    for (joins, earlier, expected) in [(false, 0, "not joined"), (true, 100, "buffer is full")] {
+        for fate in ["dropped at once", "dropped after the error", "awaited"] {
+            let log = Log::default();
+            let _listening = log.listen(Level::INFO);
+            let (_server, _client, socket) = Server::with_client().await;
+            let room = socket.channel("room:1", json!({}));
+            if joins {
+                room.join();
+            }
+            for _ in 0..earlier {
+                room.push("say", json!({}));
+            }
+            for _ in 0..3 {
+                let push = room.push("say", json!({}));
+                match fate {
+                    "dropped at once" => drop(push),
+                    "dropped after the error" => sleep(SECOND).await,
+                    _ => assert!(push.await.unwrap_err().to_string().contains(expected)),
+                }
+            }
+            sleep(SECOND).await;
+            assert_eq!(warnings(&log).len(), usize::from(fate != "awaited"), "{fate}: {}", log.text());
+            assert!(warnings(&log).iter().all(|line| line.contains(expected)), "{fate}: {}", log.text());
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_later_warning_counts_the_pushes_that_were_discarded_meanwhile() {
+    let log = Log::default();
+    let _listening = log.listen(Level::INFO);
+    let (server, options) = Server::start();
+    drop(server);
+    let socket = connect(options);
+    let room = socket.channel("room:1", json!({}));
+    room.join();
+    for _ in 0..2 {
+        for _ in 0..5 {
+            room.push("say", json!({}));
+        }
+        sleep(100 * SECOND).await;
+    }
+    let mut warnings = warnings(&log);
+    warnings.retain(|line| line.contains("discarded an unsent push"));
+    assert_eq!(warnings.len(), 2, "{warnings:?}");
+    assert!(warnings[1].contains("suppressed=4"), "{warnings:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sent_push_that_nobody_awaits_is_never_logged() {
+    let log = Log::default();
+    let _listening = log.listen(Level::INFO);
+    let (_server, mut client, socket) = Server::with_client().await;
+    let room = socket.channel("room:1", json!({}));
+    room.join();
+    room.push("rejected", json!({}));
+    room.push("unanswered", json!({}));
+    client.accept_join().await;
+    let rejected = client.expect("rejected").await;
+    client.reply(&rejected, "error", json!({})).await;
+    sleep(11 * SECOND).await;
+    assert!(!log.text().contains("discarded"), "{}", log.text());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_url_in_an_error_of_the_application_is_masked() {
+    let log = Log::default();
+    let _listening = log.listen(Level::INFO);
+    let (_server, options) = Server::start();
+    let fetch = || async { Err::<Value, _>("no answer from (https://login.test/?key=hunter2)") };
+    let socket = connect(options.with_params_from(fetch));
+    let room = socket.channel("room:1", json!({}));
+    room.join();
+    room.push("say", json!({}));
+    sleep(11 * SECOND).await;
+    assert_eq!(log.text().matches("login.test").count(), 2, "the outage and the push: {}", log.text());
+    assert!(!log.text().contains("hunter2"), "{}", log.text());
 }
 
 #[tokio::test(start_paused = true)]
