@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use wingbeat_phoenix::{ClientSerializer, Incoming, Payload, RawPayload, Topic, events};
 use wingbeat_websocket::Received;
 
-use crate::error::{ChannelError, PushError, SocketError};
+use crate::error::{ChannelError, PushError, SocketError, payload_text};
 use crate::history::HistoryState;
 use crate::inbox::{Inbox, Responder};
 use crate::listeners::{ChannelListener, ChannelListeners, SocketListeners};
@@ -115,7 +115,7 @@ impl ChannelEntry {
     fn handle_dismissal(&self, payload: RawPayload<'_>) {
         if !self.listeners.has(|listener| matches!(listener, ChannelListener::Close(..))) {
             let payload = payload.to_payload().unwrap_or(Payload::empty());
-            self.warn(&format!("{payload:?}"), "the server has closed the channel, which won't rejoin");
+            self.warn(&payload_text(&payload), "the server has closed the channel, which won't rejoin");
         }
     }
 

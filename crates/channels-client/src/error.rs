@@ -13,12 +13,21 @@ wingbeat_base::debug_as_sentence!(PushError, ChannelError, SocketError, InvalidS
 /// An error that a function of the application returns.
 pub type BoxError = Box<dyn Error + Send + Sync>;
 
+/// The text of the server's payload in an error or a log line.
+pub(crate) fn payload_text(payload: &Payload) -> String {
+    match payload {
+        Payload::Json(json) if json.get() == "{}" => "no reason given".to_owned(),
+        Payload::Json(json) => json.get().to_owned(),
+        Payload::Binary(bytes) => format!("{} bytes", bytes.len()),
+    }
+}
+
 /// Why a push, a join or a ping got no successful reply.
 #[derive(Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum PushError {
     /// The server replied with a status other than `ok`, usually `error`.
-    #[error("the server answered {status}: {response:?}")]
+    #[error("the server answered {status}: {}", payload_text(.response))]
     Refused {
         /// The status of the reply.
         status: Box<str>,
@@ -100,7 +109,7 @@ impl From<EncodeError> for PushError {
 #[non_exhaustive]
 pub enum ChannelError {
     /// The channel crashed on the server. The payload says why, for example `{"reason": "channel_crash"}`.
-    #[error("the channel ended on the server: {0:?}")]
+    #[error("the channel ended on the server: {}", payload_text(.0))]
     Server(Payload),
     /// The server did not answer a heartbeat.
     #[error("the server did not answer a heartbeat")]

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 use tracing::Level;
-use wingbeat_channels_client::{EventError, PushError, RawEvent, SocketState};
+use wingbeat_channels_client::{EventError, Payload, PushError, RawEvent, SocketState};
 use wingbeat_websocket::Received;
 
 use crate::support::{Log, Server, connect, respond};
@@ -223,6 +223,16 @@ async fn a_url_in_an_error_of_the_application_is_masked() {
     sleep(11 * SECOND).await;
     assert_eq!(log.text().matches("login.test").count(), 2, "the outage and the push: {}", log.text());
     assert!(!log.text().contains("hunter2"), "{}", log.text());
+}
+
+#[test]
+fn an_error_shows_the_servers_payload_as_text() {
+    for (response, expected) in
+        [(json!({ "reason": "banned" }), r#"{"reason":"banned"}"#), (json!({}), "no reason given")]
+    {
+        let error = PushError::Refused { status: "error".into(), response: Payload::json(&response).unwrap() };
+        assert_eq!(error.to_string(), format!("the server answered error: {expected}"));
+    }
 }
 
 #[tokio::test(start_paused = true)]

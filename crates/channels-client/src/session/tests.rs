@@ -226,7 +226,7 @@ fn cl_j3_rejoin_delays_grow_until_a_join_lasts() {
     client.advance_clock(5 * SECOND);
     client.expect(&["> 0 7 phoenix heartbeat {}"]);
     client.receive(r#"["6","6","room:1","phx_error",{"reason":"channel_crash"}]"#);
-    client.expect(&[r#"1 errored: the channel ended on the server: Json(RawValue({"reason":"channel_crash"}))"#]);
+    client.expect(&[r#"1 errored: the channel ended on the server: {"reason":"channel_crash"}"#]);
     client.advance_clock(SECOND);
     client.expect(&["> 8 8 room:1 phx_join {}"]);
 }
