@@ -50,6 +50,8 @@ const BREAKS: &[Break] = &[
     Break { step: "If hidden tabs must stay offline", edits: &[] },
     Break { step: "If a proxy checks the socket's URL", edits: &[] },
     Break { step: "If a proxy forwards only certain headers", edits: &[] },
+    Break { step: "If you replay a recording that contains masked", edits: &[] },
+    Break { step: "If your payloads have secrets in fields", edits: &[] },
     Break { step: "If you stop an AI answer by canceling", edits: &[] },
     Break { step: "If you pass patterns in a token's `topics`", edits: &[] },
     Break { step: "If your Python code imports `jwt`", edits: &[] },
