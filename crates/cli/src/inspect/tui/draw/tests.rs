@@ -172,6 +172,19 @@ fn no_view_shows_a_rounded_number_without_saying_so() {
     }
 }
 
+#[test]
+fn each_view_marks_a_masked_secret() {
+    let mut screen = screen_of_har(r#"{"code":404,"token":"hunter2"}"#);
+    assert!(screen.shown().contains(r#"[masked] {"code":404,"token":"*******"}"#), "{}", screen.shown());
+    screen.press(&[ENTER]);
+    let views: Vec<_> = (0..7).map(|_| screen.press(&[TAB]).shown()).collect();
+    let count = |text: &str| views.iter().filter(|shown| shown.contains(text)).count();
+    assert_eq!(count("masked: 1 secret, shown as *"), 3, "Text, Tree and Hex");
+    assert_eq!(count("masked         1 secret"), 1, "Meaning");
+    assert_eq!(count("** ** ** ** ** ** **"), 1, "Hex");
+    assert_eq!(count("hunter2"), 0);
+}
+
 #[tokio::test]
 async fn long_polling_gets_a_hint() {
     let server = TcpListener::bind("127.0.0.1:0").await.expect("a port");
