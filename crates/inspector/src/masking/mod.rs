@@ -4,10 +4,10 @@
 //! | module | finds | before | after |
 //! |---|---|---|---|
 //! | `text` | the value after a secret name | `"pin":1234` | `"pin":"**"` |
-//! | `tokens` | a token by its beginning | `Bearer abc` | `Bearer ***` |
+//! | `tokens` | a token by its beginning, and the password of a URL | `Bearer abc` | `Bearer ***` |
 //! | `containers` | the same in MessagePack, CBOR and Erlang terms | `\xa3pin\xcd\x04\xd2` | `\xa3pin\xa2**` |
 //! | `protobuf` | the strings of a message, and pairs of a name and a value | | |
-//! | `mqtt` | the credentials of a client | | |
+//! | `mqtt`, `split_connect` | the credentials of a client | | |
 //!
 //! The decoders cannot do this work: they return no positions, and reject a payload that is cut off. The time of each
 //! search is linear in the payload's size.
@@ -20,6 +20,7 @@ mod item;
 mod mqtt;
 mod names;
 mod protobuf;
+mod split_connect;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -35,6 +36,7 @@ use self::containers::Document;
 use self::embedded::EmbeddedJson;
 use self::item::Format;
 pub(crate) use self::names::SecretNames;
+pub(crate) use self::split_connect::{SplitConnect, fill_with_stars};
 
 const STAR: u8 = b'*';
 

@@ -7,7 +7,7 @@ use super::names::SecretNames;
 use crate::decode::ByteCursor;
 
 // The first bytes of packets (§2.1.2).
-const CONNECT: u8 = 0x10;
+pub(super) const CONNECT: u8 = 0x10;
 const AUTH: u8 = 0xf0;
 
 // The flags of a CONNECT (§3.1.2.3).
@@ -21,12 +21,7 @@ const USER_PROPERTY: u8 = 38;
 
 /// Adds the secrets in `payload` to `secrets`. The last packet may be cut off.
 pub(super) fn find(payload: &[u8], names: &SecretNames, secrets: &mut Vec<Secret>) {
-    let mut packet = PacketReader { input: ByteCursor(payload), end: payload.len() };
-    match packet.input.byte() {
-        Some(CONNECT) => packet.connect(secrets),
-        Some(AUTH) => packet.auth(secrets),
-        _ => None,
-    };
+    find_credentials(payload, secrets);
 
     // Any packet can have user properties. The high byte of a name's length is zero, which text does not contain.
     let mut at = 0;
@@ -37,6 +32,16 @@ pub(super) fn find(payload: &[u8], names: &SecretNames, secrets: &mut Vec<Secret
             secrets.extend(property.string().map(Secret::text));
         }
     }
+}
+
+/// Adds the credentials to `secrets` if `payload` begins with a CONNECT or an AUTH, which may be cut off.
+pub(super) fn find_credentials(payload: &[u8], secrets: &mut Vec<Secret>) {
+    let mut packet = PacketReader { input: ByteCursor(payload), end: payload.len() };
+    match packet.input.byte() {
+        Some(CONNECT) => packet.connect(secrets),
+        Some(AUTH) => packet.auth(secrets),
+        _ => None,
+    };
 }
 
 struct PacketReader<'p> {

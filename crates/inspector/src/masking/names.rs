@@ -29,9 +29,14 @@ const LAST_WORDS_OF_SCALARS: &str = "pass pin session sid sig signature ticket";
 const ENDINGS: [&str; 6] = ["token", "password", "secret", "apikey", "sessionid", "sessid"];
 /// Last words that only say how a value is written, as in `token_hex`.
 const FORMS: &str = "b base confirmation data hash header hex pem raw str string v value";
+/// Words before `token` that make it a piece of a language model's text, as in `time_to_first_token`.
+const BEFORE_TEXT_TOKEN: &str = "bos eos first pad per stop unk";
 /// Ordinary last words, each with the words before it that make it secret.
 const PHRASES: [(&str, &str); 4] = [
-    ("key keys", "access admin api app auth encryption license master private service session signing subscription"),
+    (
+        "key keys",
+        "access admin api app auth encryption license master priv private service session signing stream subscription",
+    ),
     ("code codes", "access auth backup fa mfa otp pin recovery reset security totp verification"),
     ("tokens", "access api auth refresh session"),
     ("id", "session"),
@@ -127,9 +132,17 @@ fn by_words(name: &str) -> Secrecy {
     let Some((last, before)) = words.split_last() else { return Secrecy::Public };
     let previous = before.last().map_or("", String::as_str);
 
+    if last == "token" && is_in(BEFORE_TEXT_TOKEN, previous) {
+        return Secrecy::Public;
+    }
+
     let has_strong_word = words.iter().any(|word| is_in(STRONG_WORDS, word)) && !is_in(PROPERTIES, last);
     let has_last_word = is_in(LAST_WORDS, last) || ENDINGS.iter().any(|ending| last.ends_with(ending));
-    let is_phrase = PHRASES.iter().any(|(heads, modifiers)| is_in(heads, last) && is_in(modifiers, previous));
+    let is_phrase = PHRASES.iter().any(|(heads, modifiers)| {
+        // A phrase may be written as one word, as in `authkey`.
+        let mut beginnings = heads.split(' ').filter_map(|head| last.strip_suffix(head));
+        beginnings.any(|beginning| is_in(modifiers, if beginning.is_empty() { previous } else { beginning }))
+    });
     if has_strong_word || has_last_word || is_phrase {
         Secrecy::Everything
     } else if is_in(LAST_WORDS_OF_SCALARS, last) {
@@ -166,13 +179,15 @@ mod tests {
     fn names_are_secret_by_their_whole_words() {
         let secret = "token access_token accessToken ACCESS-TOKEN accesstoken _csrf_token user[password] password2 \
             password_confirmation newPassword X-APIKey api_key apikey private_key_pem secret_key_base client_secret \
-            Authorization auth Set-Cookie session sessionId JSESSIONID sid pin otp token_b64 verification_code 2fa_code";
+            Authorization auth Set-Cookie session sessionId JSESSIONID sid pin otp token_b64 verification_code 2fa_code \
+            authkey sessionkey authcode privkey stream_key";
         for name in secret.split(' ') {
             assert_ne!(by_words(name), Secrecy::Public, "{name}");
         }
         let ordinary = "code key keys author authors authority max_tokens maxTokens tokens token_count token_type \
             tokenizer session_count sessions status_code keyCode public_key sort_key password_length secretary \
-            auth_method passenger passed spin ping signal design größe id value data";
+            auth_method passenger passed spin ping signal design größe id value data \
+            monkey barcode time_to_first_token eos_token";
         for name in ordinary.split(' ') {
             assert_eq!(by_words(name), Secrecy::Public, "{name}");
         }

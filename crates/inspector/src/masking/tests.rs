@@ -40,6 +40,12 @@ fn secrets_in_text() {
         ("say eyJhbGciOiJIUzI1NiJ9.e30.abc now", "say **************************** now"),
         ("XCP.abcdefghijklmnop QTEyOEdDTQ.abc.def.g", "******************** ********************"),
         (r#"{"m":"{'auth':['caf\u00e9']}"}"#, r#"{"m":"{'auth':'***********'}"}"#),
+        (r#"{"name":"pin","rules":{"min":4},"value":"ab"}"#, r#"{"name":"pin","rules":{"min":4},"value":"**"}"#),
+        (r#"{"url":"rtsp://admin:a:b@cam/1"}"#, r#"{"url":"rtsp://admin:***@cam/1"}"#),
+        (r#"["redis:\/\/:abc@db"]"#, r#"["redis:\/\/:***@db"]"#),
+        (r#"{"h":"Basic YWRhOmFiYw==","x":1}"#, r#"{"h":"Basic ************","x":1}"#),
+        (r#"["Cookie: a=b; c=d","Host: h"]"#, r#"["Cookie: ********","Host: h"]"#),
+        ("curl -H 'X-Api-Key: abc' h", "curl -H 'X-Api-Key: ***' h"),
         (r#"{"token":"cut sho"#, r#"{"token":"*******"#),
     ] {
         assert_eq!(String::from_utf8_lossy(&masked(text.as_bytes())), expected, "{text}");
@@ -55,6 +61,9 @@ fn ordinary_values_stay() {
         br#"[{"name":"token"},{"value":"x"},{"required":["password","email"]}]"#,
         br#"{"message":"time: 12:30, a=b","url":"/?token=","next":"AAPwd==","topic":"session:7"}"#,
         br#"{"audio":"AAAAeyJAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"}"#,
+        br#"{"plan":"Basic plan","a":"https://h:80/@ada","b":"ssh://git@h","c":"mailto:a@h"}"#,
+        br#"{"error":"Password: too short","topic":"cookie:7"}"#,
+        b"{\n  \"url\": \"/?token=\"\n}",
         b"the bearer of bad news, eyJ is short",
         b"\x02\x09\x0asession:7new_reply!{}",
         b"\x82\xa4type\xa4auth\xa4text\xa2hi",
@@ -90,7 +99,9 @@ fn secrets_in_binary_data() {
 /// A quadratic search would need minutes for each of these, so the test would hang.
 #[test]
 fn repeated_beginnings_are_searched_in_linear_time() {
-    let beginnings: [&[u8]; 12] = [
+    let beginnings: [&[u8]; 14] = [
+        b"://a:b@",
+        b"Basic ",
         b"\"token\":{",
         b"\"value\":[",
         b"[\"pin\",\"a\",",

@@ -17,10 +17,12 @@ use super::{Cover, MIN_VALUE_BYTES, Secret};
 const MAX_SLASHES: usize = 63;
 /// The length of an escape such as `\u0074`.
 const ESCAPE_BYTES: usize = 6;
+/// In deeper objects, a pair is found only if no object is between its name and its value.
+const MAX_PAIR_DEPTH: usize = 128;
 
 /// Adds the secrets in `payload[start..]` to `secrets`.
 pub(super) fn find(payload: &[u8], start: usize, names: &SecretNames, secrets: &mut Vec<Secret>) {
-    let mut search = TextSearch { payload, start, names, pair: Pair::default() };
+    let mut search = TextSearch { payload, start, names, pair: Pair::default(), outer_pairs: Vec::new() };
     let mut at = start;
     while let Some(found) =
         payload[at..].iter().position(|byte| matches!(byte, b':' | b'=' | b'{' | b'}' | b'[' | b'\\'))
@@ -35,9 +37,9 @@ pub(super) fn find(payload: &[u8], start: usize, names: &SecretNames, secrets: &
                 if payload[at..].starts_with(br"\u003d") { search.after_name(start..at + ESCAPE_BYTES) } else { None }
             }
             b'[' => search.in_list(at),
-            _ => {
+            brace => {
                 if search.pair.value.as_ref().is_none_or(|value| value.range.end <= at) {
-                    search.pair = Pair::default();
+                    search.handle_brace(brace);
                 }
                 None
             }
@@ -55,6 +57,8 @@ struct TextSearch<'p> {
     start: usize,
     names: &'p SecretNames,
     pair: Pair,
+    /// The pairs of the objects around the current one.
+    outer_pairs: Vec<Pair>,
 }
 
 /// The fields `name` and `value` of the current object, which may come in any order.
@@ -65,6 +69,15 @@ struct Pair {
 }
 
 impl TextSearch<'_> {
+    fn handle_brace(&mut self, brace: u8) {
+        let pair = std::mem::take(&mut self.pair);
+        if brace == b'}' {
+            self.pair = self.outer_pairs.pop().unwrap_or_default();
+        } else if self.outer_pairs.len() < MAX_PAIR_DEPTH {
+            self.outer_pairs.push(pair);
+        }
+    }
+
     /// The secret that the `:` or `=` in the range `sign` reveals.
     fn after_name(&mut self, sign: Range<usize>) -> Option<Secret> {
         let payload = self.payload;
@@ -94,7 +107,15 @@ impl TextSearch<'_> {
         // An unquoted `name: value` counts as a header only at the beginning of a line. Elsewhere, text such as
         // `session:7` is a topic and no secret.
         let is_header = name.follows_escaped_break || name.begins_line(self.start == 0);
-        is_header.then(|| Secret::text(start..start + end_of_line(value, name.follows_escaped_break)))
+        if is_header {
+            return Some(Secret::text(start..start + end_of_line(value, name.follows_escaped_break)));
+        }
+        // The headers of HTTP count anywhere, as in `["Cookie: a=b"]` or `curl -H 'X-Api-Key: abc'`.
+        if start == sign.end || !is_http_header(&text) {
+            return None;
+        }
+        let length = value.iter().take_while(|byte| !b"\"'\\\r\n\0".contains(*byte)).count();
+        Some(Secret::text(start..start + length))
     }
 
     /// Notes a field of a pair, whose value begins at `start`. Returns the pair's value once it is known to be secret.
@@ -210,6 +231,13 @@ impl<'p> FoundName<'p> {
     }
 }
 
+/// Whether a secret `name` is that of an HTTP header, and not a word such as "Password" in a sentence.
+fn is_http_header(name: &[u8]) -> bool {
+    let is = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
+    let is_custom = matches!(name, [b'x' | b'X', b'-', ..]);
+    is_custom || ["authorization", "proxy-authorization", "cookie", "set-cookie"].into_iter().any(is)
+}
+
 /// Decodes escapes such as `\u0074`, which may have several backslashes in nested JSON.
 fn unescaped(name: &[u8]) -> Cow<'_, [u8]> {
     if !name.contains(&b'\\') {
@@ -254,7 +282,8 @@ fn assigned_value(payload: &[u8], start: usize) -> Option<Range<usize>> {
     let value = &payload[start..];
     let slashes = value.iter().take_while(|byte| **byte == b'\\').count();
     // There is no value if the sign is the padding of base64, or the end of a JSON string, as in `"/?token=",`.
-    if matches!(value[slashes..], [b'=', ..] | [b'"', b',' | b':' | b'}' | b']', ..]) {
+    let after_quote = value[slashes..].strip_prefix(b"\"").map(<[u8]>::trim_ascii_start);
+    if value[slashes..].starts_with(b"=") || matches!(after_quote, Some([b',' | b':' | b'}' | b']', ..])) {
         return None;
     }
     // An unquoted value, as in a URL query, ends at the next separator, such as `&`.

@@ -1,4 +1,7 @@
-//! Finds tokens that have no name, by their beginning.
+//! Finds secrets that have no name: tokens by their beginning, and the passwords of URLs.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 
 use super::Secret;
 
@@ -7,11 +10,13 @@ const BEGINNINGS: &[&[u8]] = &[b"eyJ", b"SFMyNTY.", b"SFMzODQ.", b"SFM1MTI.", b"
 /// Shorter text that begins like a token is not masked.
 const MIN_TOKEN_BYTES: usize = 20;
 const BEARER: &[u8] = b"Bearer";
+const BASIC: &[u8] = b"Basic ";
 
 /// Adds the tokens in `payload[start..]` to `secrets`.
 pub(super) fn find(payload: &[u8], start: usize, secrets: &mut Vec<Secret>) {
+    find_url_passwords(payload, start, secrets);
     let mut at = start;
-    // These are the first bytes of `BEGINNINGS` and `BEARER`.
+    // These are the first bytes of `BEGINNINGS`, `BEARER` and `BASIC`.
     while let Some(found) =
         payload[at..].iter().position(|byte| matches!(byte, b'e' | b'S' | b'X' | b'Q' | b'B' | b'b'))
     {
@@ -36,9 +41,37 @@ pub(super) fn find(payload: &[u8], start: usize, secrets: &mut Vec<Secret>) {
                 at += token.len();
                 continue;
             }
+        } else if let Some(credentials) = rest.strip_prefix(BASIC) {
+            let token = &credentials[..token_bytes(credentials)];
+            if is_user_and_password(token) {
+                at += BASIC.len();
+                secrets.push(Secret::text(at..at + token.len()));
+                at += token.len();
+                continue;
+            }
         }
         at += 1;
     }
+}
+
+/// Adds the password of each URL such as `rtsp://admin:abc@camera` (RFC 3986 §3.2.1).
+fn find_url_passwords(payload: &[u8], start: usize, secrets: &mut Vec<Secret>) {
+    let is_of_user = |byte: &&u8| byte.is_ascii_graphic() && !b"/@\"\\".contains(*byte);
+    for end in (start..payload.len()).filter(|at| payload[*at] == b'@') {
+        let user = end - payload[start..end].iter().rev().take_while(is_of_user).count();
+        let before = &payload[start..user];
+        let follows_scheme = before.ends_with(b"://") || before.ends_with(br":\/\/");
+        if follows_scheme && let Some(colon) = payload[user..end].iter().position(|byte| *byte == b':') {
+            secrets.push(Secret::text(user + colon + 1..end));
+        }
+    }
+}
+
+/// Tells the credentials of RFC 7617 §2 from the next word of a text such as "Basic plan".
+fn is_user_and_password(token: &[u8]) -> bool {
+    let unescaped: Vec<u8> = token.iter().copied().filter(|byte| *byte != b'\\').collect();
+    let Ok(decoded) = STANDARD.decode(unescaped) else { return false };
+    std::str::from_utf8(&decoded).is_ok_and(|text| text.contains(':') && !text.contains(char::is_control))
 }
 
 /// The text after the scheme and its space, if `text` begins with them (RFC 6750 §2.1).

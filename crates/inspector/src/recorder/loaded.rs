@@ -3,14 +3,16 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
+use wingbeat_websocket::MessageKind;
 
 use super::handshake;
 use super::message_reader::MessageReader;
-use crate::masking::{self, SecretNames};
+use crate::masking::{self, SecretNames, SplitConnect};
 use crate::record::{End, Entry, Frame, Origin, Side};
 
 /// Masks the secrets in `entries`, and changes nothing else.
 pub(crate) fn mask_entries(entries: &mut [Entry], names: &SecretNames) {
+    mask_split_connects(entries);
     // For each sender, the payloads of an unfinished message's frames, with the indexes of their entries.
     let mut withheld: HashMap<(u64, Side), Vec<(usize, Option<Bytes>)>> = HashMap::new();
     for index in 0..entries.len() {
@@ -50,6 +52,28 @@ pub(crate) fn mask_entries(entries: &mut [Entry], names: &SecretNames) {
                 }
             }
         }
+    }
+}
+
+fn mask_split_connects(entries: &mut [Entry]) {
+    let mut connects: HashMap<u64, SplitConnect> = HashMap::new();
+    for entry in entries {
+        if let Entry::Frame(frame) = entry
+            && frame.from == Side::Client
+        {
+            let connect = connects.entry(frame.connection).or_default();
+            mask_split_connect(frame, connect);
+        }
+    }
+}
+
+/// Masks the frame's message. Its payload is masked or withheld afterward, like that of any message with a secret.
+fn mask_split_connect(frame: &mut Frame, connect: &mut SplitConnect) {
+    let Some(message) = &mut frame.message else { return };
+    if message.kind == MessageKind::Binary {
+        let mut content = message.payload.to_vec();
+        frame.masked = connect.mask(&mut content, &frame.masked);
+        message.payload = content.into();
     }
 }
 

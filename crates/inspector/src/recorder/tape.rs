@@ -4,20 +4,21 @@
 //! which joins fragments and inflates compressed messages. If secrets are masked, the payload of a fragment or of a
 //! compressed frame is *withheld* from readers until its whole message has been searched and has no secret.
 
+use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use wingbeat_websocket::{Opcode, ProtocolError, RawFrame};
+use wingbeat_websocket::{MessageKind, Opcode, ProtocolError, RawFrame};
 
 use super::Resources;
 use super::membership::JoinedTopics;
 use super::message_reader::{JoinedMessage, MessageReader, ReadResult, explains};
 use super::remote::Remote;
 use super::ring::{ALLOCATION_BYTES, Extra, Ring, StoredFrame, unfragmented_kind};
-use crate::masking::{SecretNames, masked_value};
+use crate::masking::{SecretNames, SplitConnect, fill_with_stars, masked_value};
 use crate::record::{Connection, End, Frame, Handshake, Message, Origin, Side, Timestamp};
 
 /// The likely cause if a client that offered a subprotocol leaves without a frame.
@@ -71,6 +72,7 @@ pub(super) struct TapeContent {
     membership: Option<JoinedTopics>,
     /// The names of secrets, which a topic may contain. `None` if nothing is masked.
     names: Option<Arc<SecretNames>>,
+    split_connect: SplitConnect,
     /// Protocol violations that belong to no recorded frame.
     pub(super) violations: Vec<(Timestamp, Side, String)>,
     /// The first Close frame: its sender, code and reason.
@@ -94,6 +96,7 @@ impl TapeContent {
             readers,
             membership,
             names: resources.names.clone(),
+            split_connect: SplitConnect::default(),
             violations: Vec::new(),
             close: None,
             is_clean: false,
@@ -172,12 +175,20 @@ impl Tape {
     /// Records a frame that the inspector or a rule may have created, dropped or changed.
     pub fn frame_of(&self, origin: Origin, from: Side, at: Timestamp, frame: &RawFrame<'_>) {
         let resources = &self.0.resources;
-        let stored = &frame.payload[..frame.payload.len().min(resources.options.max_payload_bytes)];
+        let mut stored = Cow::Borrowed(&frame.payload[..frame.payload.len().min(resources.options.max_payload_bytes)]);
         let mut content = self.0.content.lock();
         let mut record = StoredFrame::new(from, at, frame);
         record.origin = origin;
         record.is_withheld = resources.options.redaction.is_some() && MessageReader::is_piece(frame);
-        content.ring.push(record, stored);
+        let is_binary_message = frame.opcode == Opcode::Binary as u8 && !MessageReader::is_piece(frame);
+        if from == Side::Client && is_binary_message && content.names.is_some() {
+            let masked = cut_ranges(&content.split_connect.handle_message(frame.payload), stored.len());
+            if !masked.is_empty() {
+                fill_with_stars(stored.to_mut(), &masked);
+                record.extra = Some(Box::new(Extra { masked, ..Extra::default() }));
+            }
+        }
+        content.ring.push(record, &stored);
         content.count_frame(from, frame);
         // The receiver never got a dropped frame, so leave it out when joining fragments, checking the protocol and
         // tracking topics.
@@ -229,7 +240,10 @@ impl Tape {
             membership.handle_message(from, &payload);
         }
         let message_bytes = payload.len() as u64;
-        let masked = self.0.resources.mask(&mut payload);
+        let mut masked = self.0.resources.mask(&mut payload);
+        if from == Side::Client && kind == MessageKind::Binary && content.names.is_some() {
+            masked = content.split_connect.mask(&mut payload, &masked);
+        }
         // A secret cannot be masked in compressed bytes, or recognized in a fragment. So only the message is shown.
         if masked.is_empty() {
             content.ring.release(from, first);
@@ -370,6 +384,7 @@ impl Tape {
         content.connection.end = Some(End { at, by, code, reason, is_clean: content.is_clean, cause });
         content.connection.topics = Vec::new();
         content.membership = None;
+        content.split_connect = SplitConnect::default();
         for reader in &mut content.readers {
             reader.end();
         }

@@ -235,6 +235,48 @@ fn no_export_has_the_credentials_of_mqtt_or_stomp_or_a_secret_in_a_compressed_te
     assert_eq!(last_frame(&recorder).content().unwrap(), &ordinary);
 }
 
+/// In Node, MQTT.js sends each field as a separate message.
+#[test]
+fn the_password_of_a_connect_that_spans_several_messages_is_masked() {
+    let connect = b"\x10\x1b\0\x04MQTT\x04\xc2\0\x3c\0\x01c\0\x03ada\0\x07hunter2";
+    let stream = [&connect[..], b"\x30\x05\0\x01thi"].concat();
+    let expected = [&connect[..connect.len() - 7], b"*******\x30\x05\0\x01thi"].concat();
+    let record_in_pieces = |options: RecorderOptions, size: usize, is_fragmented: bool| {
+        let recorder = Recorder::new(options);
+        let tape = recorder.open(Connection::default(), false, None).unwrap();
+        let send = |opcode: u8, fin: bool, payload: &[u8]| {
+            let payload_bytes = payload.len() as u64;
+            let frame =
+                RawFrame { fin, reserved: 0, opcode, mask: Some([0; 4]), payload_bytes, header_bytes: 6, payload };
+            tape.frame(Side::Client, Timestamp::now(), &frame);
+        };
+        for piece in stream.chunks(size) {
+            send(2, !is_fragmented, piece);
+            if is_fragmented {
+                send(0, true, b"");
+            }
+        }
+        recorder
+    };
+    for size in 1..=stream.len() {
+        for is_fragmented in [false, true] {
+            let imported = Recorder::new(RecorderOptions::default());
+            imported.load(entries(&record_in_pieces(unmasked(), size, is_fragmented)));
+            for recorder in [record_in_pieces(RecorderOptions::default(), size, is_fragmented), imported] {
+                let mut shown = Vec::new();
+                for frame in recorder.frames(1, 1, usize::MAX) {
+                    let payload = frame.payload.as_deref().unwrap_or_default();
+                    assert!(!payload.contains(&b'2'), "pieces of {size} bytes");
+                    let Some(message) = &frame.message else { continue };
+                    assert_eq!(message.payload.contains(&b'*'), !frame.masked.is_empty(), "pieces of {size} bytes");
+                    shown.extend_from_slice(&message.payload);
+                }
+                assert_eq!(shown, expected, "pieces of {size} bytes");
+            }
+        }
+    }
+}
+
 #[test]
 fn a_filter_finds_real_values_and_no_masked_ones() {
     let message = br#"{"code":404,"glob":"a*","token":"abcd","pin":1234}"#;
