@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { reactive } from "vue";
 
 import { FakeServer } from "../../js/testing.js";
 import { Presence, Socket } from "../../js/wingbeat.js";
@@ -268,4 +269,12 @@ describe("only the fake", () => {
     assert.throws(() => server.setPresence("a:1", "bob"), /expected an object or null/);
     assert.throws(() => server.gap("a:1"), /expected a topic with history/);
   });
+});
+
+test("a channel in Vue's reactive state works with the fake", limit, async (t) => {
+  const server = new FakeServer();
+  const channel = reactive(connect(t, server).channel("board:1"));
+  await channel.join().answer();
+  await channel.push("typing", {}).answer();
+  assert.deepEqual(server.pushes, [{ topic: "board:1", event: "typing", payload: {} }]);
 });

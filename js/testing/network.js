@@ -98,6 +98,11 @@ export class Link {
     this.#accept = accept;
   }
 
+  /** Vue wraps no object with such a tag in a Proxy, which would have no access to the private fields. */
+  get [Symbol.toStringTag]() {
+    return "WebSocket";
+  }
+
   /** @param {string | ArrayBuffer} frame */
   send(frame) {
     this.#network.enqueue(() => this.#peer?.handleFrame(frame));
