@@ -123,6 +123,22 @@ test("a message that keeps crashing its channel is given up", async () => {
   assert.deepEqual(statuses(queue), ["poison rejected"]);
 });
 
+test("a message that is too large for the server does not close the connection forever", async () => {
+  const { queue } = overChannel();
+  queue.add({ text: "large" });
+  queue.add({ text: "small" });
+  for (let close = 0; close < 5; close++) {
+    latest().drop(1009);
+    await pass(1000);
+    latest().open();
+    latest().reply();
+    for (let step = 0; step < 80 && said().length === close + 1; step++) await pass(100);
+  }
+  assert.deepEqual(texts(said()), [...Array(5).fill("large"), "small"]);
+  assert.deepEqual(statuses(queue), ["large rejected", "small sending"]);
+  assert.equal(queue.unsent[0].error.reason, "too_large");
+});
+
 for (const end of ["remove", "stop"]) {
   test(`after ${end}, a message that waits for the join is never sent`, async () => {
     const { queue } = overChannel();

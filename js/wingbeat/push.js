@@ -38,6 +38,8 @@ export class Push {
   id = Symbol();
   /** @type {number | undefined} for which of the socket's users the push was made @internal */
   user;
+  /** @type {number | undefined} the close code of the connection, if it ended before the reply @internal */
+  closeCode;
   /** @type {((answer: Answer) => void)[]} @internal */
   _hooks = [];
   /** @type {Set<(answer: Answer) => void> | undefined} settle the pending promises of `answer` @internal */
@@ -192,8 +194,13 @@ export class Push {
     this._outbox().forget(this);
   }
 
-  /** Ends a sent push whose reply can no longer come. It is no error, because the server may have handled it. @internal */
-  giveUp() {
+  /**
+   * Ends a sent push whose reply can no longer come. It is no error, because the server may have handled it.
+   * @internal
+   * @param {number} [closeCode]
+   */
+  giveUp(closeCode) {
+    this.closeCode = closeCode;
     this.settle("timeout", noReply());
   }
 

@@ -17,6 +17,9 @@ import { Push } from "./push.js";
 /** Wingbeat's own reasons for a temporary error. */
 const TEMPORARY = /^((room )?(busy|unavailable)|too many rooms|no answer|not saved|unmatched topic|buffer_full)$/;
 
+/** The close code with which a server rejects a message that is too large (RFC 6455 §7.4.1). */
+const TOO_LARGE = 1009;
+
 /**
  * @internal
  * @param {unknown} request the value that the application's function has returned
@@ -44,6 +47,8 @@ export function mistake(error) {
 function outcomeOfPush(push) {
   return new Promise((resolve) => {
     push.whenAnswered(({ status, response }) => {
+      // Another push may have been the large one, so the queue tries again, but not forever.
+      if (push.closeCode === TOO_LARGE) return resolve({ kind: "crashed", value: { source: "client", reason: "too_large" } });
       resolve({ kind: kindOfReply(push, status, response), value: response, retryAfterMs: response?.retry_after_ms });
     });
   });

@@ -323,7 +323,7 @@ export class Connector {
     // Notify the channels, and then the application.
     const unanswered = this._context.joins.unanswered();
     this._down(reason);
-    for (const push of unanswered) push.giveUp();
+    for (const push of unanswered) push.giveUp(closed?.code);
     this._context.token.handleClosed();
     this._reportClose(closed, isFinal);
     if (fallsBack && attempt === this._attempt) this._open();
