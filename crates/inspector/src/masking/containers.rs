@@ -281,6 +281,7 @@ impl<'p> Walk<'p> {
         let whole = value.start..value.content.end;
         let secret = match (self.names.secrecy(text), value.item) {
             (Secrecy::Public, _) | (_, Item::Constant) | (Secrecy::Scalars, Item::List(_) | Item::Map(_)) => return,
+            (Secrecy::Strings, _) if !value.is_string() => return,
             (_, Item::Text(_)) => Secret::text(value.content.clone()),
             _ if whole.len() < MIN_VALUE_BYTES => return,
             _ => Secret { range: whole, cover: Cover::Item(self.format) },

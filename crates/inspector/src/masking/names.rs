@@ -19,12 +19,14 @@ const MAX_CACHED_NAMES: usize = 4096;
 const STRONG_WORDS: &str = "password passwords passwd passcode passphrase pwd secret secrets credential credentials \
     authorization bearer jwt apikey accesskey privatekey secretkey";
 /// Last words that describe a secret without revealing it, as in `password_length`.
-const PROPERTIES: &str = "at count enabled error expires expiry in label length method mode name policy required \
-    status strength ttl type version";
+const PROPERTIES: &str = "amount at changed count date enabled error expires expiry in label length method mode name \
+    policy required status strength time ttl type updated version";
 /// Words that make a name secret if it ends with them.
 const LAST_WORDS: &str = "token auth oauth authentication cookie cookies otp totp csrf xsrf";
 /// The same, but objects with these names are ordinary data, such as the settings of a session.
-const LAST_WORDS_OF_SCALARS: &str = "pass pin session sid sig signature ticket";
+const LAST_WORDS_OF_SCALARS: &str = "authenticate authorize pass pin pw session sid";
+/// The same, but numbers with these names are ordinary data too, such as the number of a support ticket.
+const LAST_WORDS_OF_STRINGS: &str = "sig signature ticket";
 /// Secret words that are often written without a separator before them, as in `accesstoken`.
 const ENDINGS: [&str; 6] = ["token", "password", "secret", "apikey", "sessionid", "sessid"];
 /// Last words that only say how a value is written, as in `token_hex`.
@@ -48,6 +50,8 @@ pub(super) enum Secrecy {
     /// None.
     #[default]
     Public,
+    /// Only strings.
+    Strings,
     /// Strings and numbers.
     Scalars,
     /// Strings, numbers, objects and lists.
@@ -147,6 +151,8 @@ fn by_words(name: &str) -> Secrecy {
         Secrecy::Everything
     } else if is_in(LAST_WORDS_OF_SCALARS, last) {
         Secrecy::Scalars
+    } else if is_in(LAST_WORDS_OF_STRINGS, last) {
+        Secrecy::Strings
     } else {
         Secrecy::Public
     }
@@ -180,14 +186,14 @@ mod tests {
         let secret = "token access_token accessToken ACCESS-TOKEN accesstoken _csrf_token user[password] password2 \
             password_confirmation newPassword X-APIKey api_key apikey private_key_pem secret_key_base client_secret \
             Authorization auth Set-Cookie session sessionId JSESSIONID sid pin otp token_b64 verification_code 2fa_code \
-            authkey sessionkey authcode privkey stream_key";
+            authkey sessionkey authcode privkey stream_key authenticate pw ticket";
         for name in secret.split(' ') {
             assert_ne!(by_words(name), Secrecy::Public, "{name}");
         }
         let ordinary = "code key keys author authors authority max_tokens maxTokens tokens token_count token_type \
             tokenizer session_count sessions status_code keyCode public_key sort_key password_length secretary \
             auth_method passenger passed spin ping signal design größe id value data \
-            monkey barcode time_to_first_token eos_token";
+            monkey barcode time_to_first_token eos_token authorization_amount password_changed";
         for name in ordinary.split(' ') {
             assert_eq!(by_words(name), Secrecy::Public, "{name}");
         }

@@ -46,6 +46,8 @@ fn secrets_in_text() {
         (r#"{"h":"Basic YWRhOmFiYw==","x":1}"#, r#"{"h":"Basic ************","x":1}"#),
         (r#"["Cookie: a=b; c=d","Host: h"]"#, r#"["Cookie: ********","Host: h"]"#),
         ("curl -H 'X-Api-Key: abc' h", "curl -H 'X-Api-Key: ***' h"),
+        (r#"42["authenticate","abc"]"#, r#"42["authenticate","***"]"#),
+        (r#"{"ticket":"abc"}"#, r#"{"ticket":"***"}"#),
         (r#"{"token":"cut sho"#, r#"{"token":"*******"#),
     ] {
         assert_eq!(String::from_utf8_lossy(&masked(text.as_bytes())), expected, "{text}");
@@ -64,6 +66,8 @@ fn ordinary_values_stay() {
         br#"{"plan":"Basic plan","a":"https://h:80/@ada","b":"ssh://git@h","c":"mailto:a@h"}"#,
         br#"{"error":"Password: too short","topic":"cookie:7"}"#,
         b"{\n  \"url\": \"/?token=\"\n}",
+        br#"{"ticket":1234,"signature":{"arity":2}}"#,
+        b"\x81\xa6ticket\xcd\x04\xd2",
         b"the bearer of bad news, eyJ is short",
         b"\x02\x09\x0asession:7new_reply!{}",
         b"\x82\xa4type\xa4auth\xa4text\xa2hi",

@@ -264,6 +264,7 @@ fn json_value(payload: &[u8], start: usize, quote: Quote, secrecy: Secrecy) -> O
     }
     let value = &payload[start..];
     let length = match value.first()? {
+        _ if secrecy == Secrecy::Strings => return None,
         b'{' | b'[' if secrecy == Secrecy::Scalars => return None,
         b'{' | b'[' => end_of_tree(value, quote.slashes),
         _ => length_until(value, b",]}\"'\\"),
