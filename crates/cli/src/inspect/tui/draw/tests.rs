@@ -177,7 +177,8 @@ fn each_view_marks_a_masked_secret() {
     let mut screen = screen_of_har(r#"{"code":404,"token":"hunter2"}"#);
     assert!(screen.shown().contains(r#"[masked] {"code":404,"token":"*******"}"#), "{}", screen.shown());
     screen.press(&[ENTER]);
-    let views: Vec<_> = (0..7).map(|_| screen.press(&[TAB]).shown()).collect();
+    // A wide screen always shows the header, so Tab has six views.
+    let views: Vec<_> = (0..6).map(|_| screen.press(&[TAB]).shown()).collect();
     let count = |text: &str| views.iter().filter(|shown| shown.contains(text)).count();
     assert_eq!(count("masked: 1 secret, shown as *"), 3, "Text, Tree and Hex");
     assert_eq!(count("masked         1 secret"), 1, "Meaning");
