@@ -16,6 +16,9 @@ use crate::decode::{ByteCursor, Encoding};
 const MAX_DEPTH: usize = 128;
 /// The number of items that the walks of one format may read for each byte. A payload that needs more is masked whole.
 const STEPS_PER_BYTE: usize = 64;
+/// A WAMP message begins the payload, or follows the length that a batch puts before it. Elsewhere, data such as audio
+/// would look like an AUTHENTICATE by chance, about once in two megabytes.
+const MAX_WAMP_OFFSET: usize = 4;
 /// The first byte of an Erlang term.
 const ETF_VERSION: u8 = 131;
 /// The number of compressed Erlang terms that are inflated in one payload. Further ones are masked unread.
@@ -264,9 +267,10 @@ impl<'p> Walk<'p> {
         let has_tail = self.format == Format::Etf && self.payload[list.start] == b'l';
         if list.item == Item::List(Some(2 + u64::from(has_tail))) {
             self.check_field(first, second);
-        } else if list.item == Item::List(Some(3)) && self.payload[first.start] == 5 {
+        } else if list.start <= MAX_WAMP_OFFSET && list.item == Item::List(Some(3)) && self.payload[first.start] == 5 {
             let extra = self.format.read_header(&mut ByteCursor(&self.payload[second.content.end..]));
-            if matches!(extra, Some(Item::Map(_))) && matches!(second.item, Item::Text(_)) {
+            let is_text = matches!(second.item, Item::Text(_)) && std::str::from_utf8(self.text(second)).is_ok();
+            if is_text && matches!(extra, Some(Item::Map(_))) {
                 self.found.push(NamedSecret { name_at: first.start, secret: Secret::text(second.content.clone()) });
             }
         }

@@ -24,7 +24,7 @@ const PROPERTIES: &str = "amount at changed count date enabled error expires exp
 /// Words that make a name secret if it ends with them.
 const LAST_WORDS: &str = "token auth oauth authentication cookie cookies otp totp csrf xsrf";
 /// The same, but objects with these names are ordinary data, such as the settings of a session.
-const LAST_WORDS_OF_SCALARS: &str = "authenticate authorize pass pin pw session sid";
+const LAST_WORDS_OF_SCALARS: &str = "authenticate authorize pass pin session sid";
 /// The same, but numbers with these names are ordinary data too, such as the number of a support ticket.
 const LAST_WORDS_OF_STRINGS: &str = "sig signature ticket";
 /// Secret words that are often written without a separator before them, as in `accesstoken`.
@@ -186,7 +186,7 @@ mod tests {
         let secret = "token access_token accessToken ACCESS-TOKEN accesstoken _csrf_token user[password] password2 \
             password_confirmation newPassword X-APIKey api_key apikey private_key_pem secret_key_base client_secret \
             Authorization auth Set-Cookie session sessionId JSESSIONID sid pin otp token_b64 verification_code 2fa_code \
-            authkey sessionkey authcode privkey stream_key authenticate pw ticket";
+            authkey sessionkey authcode privkey stream_key authenticate ticket";
         for name in secret.split(' ') {
             assert_ne!(by_words(name), Secrecy::Public, "{name}");
         }

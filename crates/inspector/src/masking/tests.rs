@@ -68,6 +68,8 @@ fn ordinary_values_stay() {
         b"{\n  \"url\": \"/?token=\"\n}",
         br#"{"ticket":1234,"signature":{"arity":2}}"#,
         b"\x81\xa6ticket\xcd\x04\xd2",
+        b"\xff\xfe\x00\x01\x02\x83\x05\x63abc\xa0\xff",
+        b"\x93\x05\xa3\xff\xfe\xfd\x80",
         b"the bearer of bad news, eyJ is short",
         b"\x02\x09\x0asession:7new_reply!{}",
         b"\x82\xa4type\xa4auth\xa4text\xa2hi",
