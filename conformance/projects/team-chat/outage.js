@@ -56,6 +56,8 @@ async function outlast(chat, word, begin, end) {
     await end();
   }
 
+  await chat.bob.shows("Lunch", `ann: ${word} 0`);
+  await chat.ann.team("Lunch").getByText("Sending…").waitFor({ state: "detached" });
   await call(chat, ofAnn, REMOVAL);
   await chat.bob.team("Design").waitFor({ state: "detached" });
   const bob = await User.connect(chat.nodes[0], ofBob);
@@ -74,14 +76,18 @@ async function sendMessages(chat, ofAnn, word) {
   const texts = [0, 1, 2, 3].map((n) => `${word} ${n}`);
   // The page's access token expires in a long outage.
   await chat.ann.page.route("**/teams/2/messages", (route) => route.fulfill({ status: 401 }), { times: 1 });
-  await chat.ann.say("Lunch", `${word} 0`);
-  await chat.ann.shows("Lunch", `ann: ${word} 0`);
+  const failure = chat.ann.page.waitForResponse((response) => response.status() === 503 && response.url().endsWith("/messages"));
+  const field = chat.ann.team("Lunch").getByRole("textbox");
+  await field.fill(`${word} 0`);
+  await field.press("Enter");
+  await failure;
+  await chat.ann.shows("Lunch", `${word} 0 (Sending…)`);
   assert.equal(await chat.ann.page.locator("#error").textContent(), "");
 
   const times = [];
   for (const text of texts.slice(1)) {
     const start = performance.now();
-    await call(chat, ofAnn, "POST /teams/2/messages", newMessage(text));
+    assert.equal((await request(chat, ofAnn, "POST /teams/2/messages", newMessage(text))).status, 503);
     times.push(Math.round(performance.now() - start));
   }
   /** @type {{ text: string }[]} */

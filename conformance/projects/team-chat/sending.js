@@ -127,8 +127,7 @@ function adapterFor({ url, django, nodes: [node], startNode, startDjango }) {
   return {
     open: (page, role) => enter(page, url, role === "sender" ? "ann" : "bob"),
     kill: () => Promise.all([django.stop("SIGKILL"), node.stop("SIGKILL")]),
-    // In the other order, Django could store a message that it cannot broadcast.
-    restart: () => startNode(node.port).then(startDjango),
+    restart: () => startDjango().then(() => startNode(node.port)),
     field: (page) => lunch(page).getByRole("textbox"),
     button: (page) => lunch(page).getByRole("button", { name: "Send" }),
     shown: (page) => lunch(page).locator(".messages li").allTextContents(),

@@ -314,8 +314,8 @@ test("the team chat with Django", { concurrency: true, timeout: 20 * PATIENCE },
     t.test("members change", { concurrency: false }, (t) => changeMembers(t, chat)),
   ]);
   await t.test("after a restart, the pages get messages and need no token", (t) => outlastRestart(t, chat, tabs));
-  await t.test("while Wingbeat is stopped, a message succeeds and a removal fails", (t) => outlastStop(t, chat));
-  await t.test("while Wingbeat hangs, a message succeeds and a removal fails", (t) => outlastHang(t, chat));
+  await t.test("while Wingbeat is stopped, a message waits and a removal fails", (t) => outlastStop(t, chat));
+  await t.test("while Wingbeat hangs, a message waits and a removal fails", (t) => outlastHang(t, chat));
   await t.test("an old tab shows the login, and does not go on as another user", (t) => leaveOldTabs(t, chat));
   await Promise.all(browser.contexts().map((context) => context.close()));
   await t.test("users lose no work", { concurrency: false }, (t) => checkSendingInChat(t, browser, site));
