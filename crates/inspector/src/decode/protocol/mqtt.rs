@@ -47,6 +47,9 @@ const PINGRESP: u8 = 13;
 /// Reason codes from this one on are failures (version 5, §2.4).
 const FAILURE: u8 = 0x80;
 
+/// The remark on a zero byte, which is either an empty list of properties or the beginning of the payload.
+const LEADING_ZERO: &str = "in MQTT 3, add a leading 00 byte";
+
 pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
     if raw.text().is_some() {
         return None;
@@ -182,6 +185,7 @@ fn publish(decoded: Decoded, flags: u8, mut body: ByteCursor<'_>) -> Option<Deco
     let id = if qos > 0 { Some(body.number(2)?.to_string()) } else { None };
 
     // Only version 5 has properties before the payload, and the version is unknown here. So try to read them.
+    let begins_with_zero = body.0.first() == Some(&0);
     let mut ahead = body;
     let mut parts = Vec::new();
     if properties(&mut ahead, &mut parts).is_some() {
@@ -190,6 +194,8 @@ fn publish(decoded: Decoded, flags: u8, mut body: ByteCursor<'_>) -> Option<Deco
         parts.clear();
     }
     let content = (!body.is_empty()).then(|| encoding::content(body.0));
+    // Text and JSON don't begin with a zero byte, but a binary number often does.
+    let is_ambiguous = begins_with_zero && content.as_ref().is_none_or(|content| content.get("$base64").is_some());
     let topic = Some(topic.to_owned()).filter(|topic| !topic.is_empty());
     let decoded = Decoded { topic, request: id.clone(), body: content, ..decoded };
     let flag = |mask, name: &str| (flags & mask != 0).then(|| name.to_owned());
@@ -198,7 +204,12 @@ fn publish(decoded: Decoded, flags: u8, mut body: ByteCursor<'_>) -> Option<Deco
     for (name, value) in parts {
         decoded = decoded.part(name, Some(value));
     }
-    Some(decoded.summed_up_from(body.0))
+    let mut decoded = decoded.summed_up_from(body.0);
+    if is_ambiguous {
+        decoded.summary = format!("{} ({LEADING_ZERO})", decoded.summary);
+        decoded.parts.push(("payload", LEADING_ZERO.to_owned()));
+    }
+    Some(decoded)
 }
 
 /// Reads the properties of a PUBLISH in version 5 (§3.3.2.3), if there are any.
@@ -306,6 +317,14 @@ mod tests {
         assert_eq!(decoded.summary, "a/b PUBLISH hello");
         let parts = ["qos", "retain", "topic_alias", "payload_format_indicator"];
         assert_eq!(decoded.parts.iter().map(|(name, _)| *name).collect::<Vec<_>>(), parts);
+    }
+
+    #[test]
+    fn a_leading_zero_byte_is_not_dropped_silently() {
+        let number = read(b"\x30\x07\0\x01t\0\0\x01\xf4");
+        assert_eq!(number.summary, r#"t PUBLISH {"$base64":"AAH0"} (in MQTT 3, add a leading 00 byte)"#);
+        assert_eq!(read(b"\x30\x04\0\x01t\0").summary, "t PUBLISH (in MQTT 3, add a leading 00 byte)");
+        assert_eq!(read(b"\x30\x06\0\x01t\0hi").summary, "t PUBLISH hi");
     }
 
     #[test]
