@@ -20,8 +20,8 @@ use crate::websocket::options::WebSocketOptions;
 /// A WebSocket that reopens after it was lost, alone or with its connection; see
 /// [`Connection::keep_websocket`](super::Connection::keep_websocket).
 ///
-/// It ends when the application closes it, or the server closes it with 1000. The delays are those of the connection's
-/// [`Retry`](super::Retry), and start again after a WebSocket that lasted 5 s. The count for `max_retries` also starts
+/// It ends when the application closes it, or when the connection's [`Retry`](super::Retry) allows no further attempt. The
+/// delays are those of `Retry`, too, and start again after a WebSocket that lasted 5 s. The count for `max_retries` also starts
 /// again after a received message. Messages are never repeated, and sending fails while there is no WebSocket: only the
 /// application knows which messages are still valid.
 ///
@@ -139,10 +139,6 @@ impl ReconnectingWebSocket {
             return false;
         }
         self.log.handle_end();
-        if end.cause == EndCause::Peer && end.code == CloseCode::NORMAL {
-            self.log.log_giving_up(end, Some(end));
-            return false;
-        }
         self.log.log_failure(end, Some(end));
         true
     }

@@ -156,7 +156,6 @@ async fn cl_gn8_gn41_a_lost_websocket_reopens_and_can_resume() {
         assert_eq!(peer.request.uri().path(), "/live");
         assert_eq!(peer.recv_text().await, "after 1006");
         peer.send_text("2").await;
-        peer.close(1000, "").await;
         assert!(matches!(peer.recv().await, Some(Received::Close(_))));
     };
     let client = async {
@@ -177,6 +176,7 @@ async fn cl_gn8_gn41_a_lost_websocket_reopens_and_can_resume() {
             }
         };
         assert_eq!(second, Some(text("2")));
+        socket.close(CloseCode::NORMAL, "");
         assert_eq!(socket.recv().await, None);
         assert_eq!(socket.closed().unwrap().code, CloseCode::NORMAL);
         assert!(socket.error().is_none());

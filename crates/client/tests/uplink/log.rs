@@ -194,19 +194,21 @@ async fn a_connection_logs_that_it_gives_up_unless_it_never_retries() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_kept_websocket_logs_its_outage_and_its_end() {
+async fn a_kept_websocket_logs_its_outages_and_returns_after_a_normal_close() {
     let log = Log::default();
     let _listening = log.listen(Level::INFO);
     let (connection, _events, mut dials) = open();
     let server = async {
         close_after(SECOND, 1012, "", &mut dials).await;
         close_after(6 * SECOND, 1000, "", &mut dials).await;
+        let mut peer = Peer::accept(dials.accept().await).await;
+        peer.send_text("back").await;
+        peer
     };
     let client = async {
         let mut socket = connection.keep_websocket("/", WebSocketOptions::default(), |_, _| {}).await.unwrap();
-        assert_eq!(socket.recv().await, None);
-        assert_eq!(socket.recv().await, None);
+        assert_eq!(socket.recv().await.unwrap().as_text(), Some("back"));
     };
     tokio::join!(server, client);
-    assert_lines(&log.text(), &[&[OUTAGE, "with 1012"], &[RECOVERY], &[GAVE_UP, "with 1000"]]);
+    assert_lines(&log.text(), &[&[OUTAGE, "with 1012"], &[RECOVERY], &[OUTAGE, "with 1000"]]);
 }
