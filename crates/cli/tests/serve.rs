@@ -7,7 +7,8 @@ use std::process::{Command, Output};
 
 use serde_json::{Value, json};
 use wingbeat::client::{Message, OwnedMessage, WebSocket};
-use wingbeat_testkit::{Program, ask_to_end};
+use wingbeat_engine::testing::Server;
+use wingbeat_testkit::{Program, ask_to_end, eventually};
 
 use crate::support::{SECRET, serve, wingbeat};
 
@@ -273,26 +274,33 @@ fn the_server_accepts_more_connections_than_the_soft_limit_for_files() {
 
 #[tokio::test]
 async fn messages_that_a_silent_broker_does_not_take_are_refused_and_logged() {
-    let broker = TcpListener::bind("127.0.0.1:0").unwrap();
-    let redis = format!("redis://{}", broker.local_addr().unwrap());
-    let mut command = wingbeat(&["serve", "--listen", "127.0.0.1:0", "--redis", &redis]);
+    let Some(broker) = Server::redis("") else { return };
+    let mut command = wingbeat(&["serve", "--listen", "127.0.0.1:0", "--redis", &broker.url()]);
     command.env("WINGBEAT_MEMORY", "64MiB");
     let mut server = Program::listening(command.env("WINGBEAT_RATE_LIMITS", "off").env("RUST_LOG", "warn"));
+    // The chat accepts no token until it has read the logouts from the broker.
+    eventually("the server is ready", || status(&get(&server, "/ready")) == "200");
     let answer = post(&server, "/login", "application/json", r#"{"name":"Ada"}"#);
     let login: Value = serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap();
     let url =
         format!("ws://{}/socket/websocket?vsn=2.0.0&token={}", server.address(), login["token"].as_str().unwrap());
     let mut socket = wingbeat::client::connect(&url).await.unwrap();
+    let topics: Vec<_> = (0..100).map(|room| format!("chat:{room}")).collect();
+    for topic in &topics {
+        socket.send(Message::Text(&json!(["1", "1", topic, "phx_join", {}]).to_string())).await.unwrap();
+        assert_eq!(next_reply(&mut socket).await["status"], "ok");
+    }
+    broker.signal("STOP");
 
     // Fill the queue for the broker, which holds an eighth of the memory for up to 45 s. Each message has 4 kB, and the
     // rate limit allows a burst of 30 per topic, so the test uses many topics. It sends each burst before reading the
     // replies, because a round trip per message would take too long on a busy machine.
     let (message, mut refusal) = (json!({ "message": "😀".repeat(1000) }), None);
-    'rooms: for topic in (0..100).map(|room| format!("chat:{room}")) {
-        for (event, payload) in [("phx_join", &json!({}))].into_iter().chain([("broadcast", &message); 30]) {
-            socket.send(Message::Text(&json!(["1", "1", topic, event, payload]).to_string())).await.unwrap();
+    'rooms: for topic in &topics {
+        for _ in 0..30 {
+            socket.send(Message::Text(&json!(["1", "1", topic, "broadcast", message]).to_string())).await.unwrap();
         }
-        for _ in 0..=30 {
+        for _ in 0..30 {
             let reply = next_reply(&mut socket).await;
             if reply["status"] != "ok" {
                 refusal = Some(reply["response"]["reason"].clone());

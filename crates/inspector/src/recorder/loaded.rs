@@ -10,11 +10,13 @@ use super::message_reader::MessageReader;
 use crate::masking::{self, SecretNames, SplitConnect};
 use crate::record::{End, Entry, Frame, Origin, Side};
 
+/// The payloads of the frames of a sender's unfinished message, with the indexes of their entries.
+type WithheldPayloads = Vec<(usize, Option<Bytes>)>;
+
 /// Masks the secrets in `entries`, and changes nothing else.
 pub(crate) fn mask_entries(entries: &mut [Entry], names: &SecretNames) {
     mask_split_connects(entries);
-    // For each sender, the payloads of an unfinished message's frames, with the indexes of their entries.
-    let mut withheld: HashMap<(u64, Side), Vec<(usize, Option<Bytes>)>> = HashMap::new();
+    let mut withheld: HashMap<(u64, Side), WithheldPayloads> = HashMap::new();
     for index in 0..entries.len() {
         let frame = match &mut entries[index] {
             Entry::Frame(frame) => frame,
