@@ -251,6 +251,7 @@ var Push = class {
 	received = null;
 	id = Symbol();
 	user;
+	closeCode;
 	_hooks = [];
 	_promises;
 	_handled = [];
@@ -334,7 +335,8 @@ var Push = class {
 		this._deadline.cancel();
 		this._outbox().forget(this);
 	}
-	giveUp() {
+	giveUp(closeCode) {
+		this.closeCode = closeCode;
 		this.settle("timeout", noReply());
 	}
 	endPromises(answer = {
@@ -1735,7 +1737,7 @@ var Connector = class {
 		if (this._wanted) this._timer.scheduleTimeout(retryAfterMs);
 		const unanswered = this._context.joins.unanswered();
 		this._down(reason);
-		for (const push of unanswered) push.giveUp();
+		for (const push of unanswered) push.giveUp(closed?.code);
 		this._context.token.handleClosed();
 		this._reportClose(closed, isFinal);
 		if (fallsBack && attempt === this._attempt) this._open();
@@ -3747,6 +3749,7 @@ function isId(id) {
 }
 // js/wingbeat/send_attempt.js
 const TEMPORARY = /^((room )?(busy|unavailable)|too many rooms|no answer|not saved|unmatched topic|buffer_full)$/;
+const TOO_LARGE = 1009;
 async function outcomeOf(request) {
 	if (request instanceof Push) return outcomeOfPush(request);
 	const response = request;
@@ -3763,6 +3766,13 @@ function mistake(error) {
 function outcomeOfPush(push) {
 	return new Promise((resolve) => {
 		push.whenAnswered(({ status, response }) => {
+			if (push.closeCode === TOO_LARGE) return resolve({
+				kind: "crashed",
+				value: {
+					source: "client",
+					reason: "too_large"
+				}
+			});
 			resolve({
 				kind: kindOfReply(push, status, response),
 				value: response,

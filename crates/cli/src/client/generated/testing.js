@@ -109,6 +109,9 @@ var Link = class {
 		this.#network = network;
 		this.#accept = accept;
 	}
+	get [Symbol.toStringTag]() {
+		return "WebSocket";
+	}
 	send(frame) {
 		this.#network.enqueue(() => this.#peer?.handleFrame(frame));
 	}

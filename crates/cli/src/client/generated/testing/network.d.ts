@@ -37,6 +37,8 @@ export declare class Link {
     /** @type {((event: any) => any) | null} */ onclose: ((event: any) => any) | null;
     /** @param {string} url @param {Network} network @param {(link: Link) => Peer} accept */
     constructor(url: string, network: Network, accept: (link: Link) => Peer);
+    /** Vue wraps no object with such a tag in a Proxy, which would have no access to the private fields. */
+    get [Symbol.toStringTag](): string;
     /** @param {string | ArrayBuffer} frame */
     send(frame: string | ArrayBuffer): void;
     close(code?: number, reason?: string): void;
