@@ -464,6 +464,16 @@ test("cl_longpoller_timeout_is_handed_to_the_transport", async (t) => {
   assert.ok(server.poll.signal.aborted);
 });
 
+test("a large message that ends the session closes with 1009", async (t) => {
+  for (const [text, code] of /** @type {const} */ ([["x".repeat(200_000), 1011], ["é".repeat(200_000), 1009]])) {
+    const { server, transport, heard } = await open(t);
+    transport.send(`[${text}`);
+    await settle();
+    await server.post.answer({ status: 408 });
+    assert.deepEqual(heard.at(-1).slice(0, 2), ["close", code]);
+  }
+});
+
 test("a message that is too big for the server closes with 1009", async (t) => {
   for (const [text, code] of /** @type {const} */ ([["x".repeat(7_999_999), 1011], ["é".repeat(4_000_000), 1009]])) {
     const { server, transport, heard } = await open(t);

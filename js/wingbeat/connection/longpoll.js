@@ -20,6 +20,8 @@ const SAFE_BATCH_LENGTH = 128 * 1024;
 const BATCH_MS = 5000;
 /** The largest body that servers accept by default, in bytes. A larger message is still sent: the limit may be higher. */
 const USUAL_BODY_LIMIT = 8_000_000;
+/** The largest message that the standalone server accepts by default, in bytes. */
+const STANDALONE_MESSAGE_LIMIT = 256 * 1024;
 /**
  * The limit on a body that is sent with `keepalive`, in bytes. If the page is closed, browsers finish a request only if
  * it has at most 64 KiB, including its head.
@@ -249,8 +251,10 @@ export class LongPoll {
       if (status === 200) continue;
       this._lines = [];
       // Report a large body without a status as too big: a server that refuses such a body answers without JSON, or
-      // closes the connection.
-      if (!status && new Blob([body]).size > USUAL_BODY_LIMIT) this._fail(status, 1009, "message too big");
+      // closes the connection. If it accepts the body but not the message, it ends the session and answers 408.
+      const bytes = new Blob([body]).size;
+      const isTooBigMessage = status === 408 && lines.length === 1 && bytes > STANDALONE_MESSAGE_LIMIT;
+      if (isTooBigMessage || (!status && bytes > USUAL_BODY_LIMIT)) this._fail(status, 1009, "message too big");
       else this._fail(status);
     }
   }
