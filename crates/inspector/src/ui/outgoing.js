@@ -11,6 +11,7 @@ import { readJson, writeJson } from "./json.js";
  * @typedef {object} Draft
  * @property {string} kind `channel`, `text`, `binary` or `raw`
  * @property {string} [text] for `text`
+ * @property {string} [recorded] the text of the message that is sent again
  * @property {string} [hex] for `binary` and `raw`
  * @property {string} [topic]
  * @property {string} [event]
@@ -31,7 +32,7 @@ export function outgoing(connection, from, draft) {
     case "channel":
       return ["send", { connection, from, kind: "text", text: unmasked(channelMessage(draft), MASKED) }];
     case "text":
-      return ["send", { connection, from, kind: "text", text: unmasked(draft.text ?? "", MASKED) }];
+      return ["send", { connection, from, kind: "text", text: unmasked(withRecordedBreaks(draft), MASKED) }];
     case "binary":
       return ["send", { connection, from, kind: "binary", base64: toBase64(bytesOf(draft)) }];
     case "raw": {
@@ -50,6 +51,13 @@ function unmasked(text, mark) {
   return text;
 }
 
+/** A text field turns each line break into LF, but protocols such as NATS and IRC need CRLF. @param {Draft} draft */
+function withRecordedBreaks({ text = "", recorded = "" }) {
+  if (text === recorded.replace(/\r\n?/g, "\n")) return recorded;
+  const hasOnlyCrlf = recorded.includes("\r\n") && !/(?<!\r)\n/.test(recorded);
+  return hasOnlyCrlf ? text.replace(/\r?\n/g, "\r\n") : text;
+}
+
 /** @param {Draft} draft */
 const bytesOf = ({ hex = "" }) => parseHex(unmasked(hex, MASKED_BYTE));
 
@@ -66,6 +74,20 @@ function channelMessage({ topic = "", event = "", payload = "", joinRef = "", re
   return writeJson([joinRef.trim() || null, ref.trim() || null, topic.trim(), event.trim(), read]);
 }
 
+/** Whether a one-line field of the form gives this value back unchanged. @param {unknown} value */
+const fitsField = (value) => typeof value === "string" && /^\S(.*\S)?$/.test(value);
+
+/**
+ * Whether `said` is a channel message that the fields of the form can hold.
+ * @param {unknown} said
+ * @returns {said is [string | null, string | null, string, string, unknown]}
+ */
+function fitsChannelForm(said) {
+  if (!Array.isArray(said) || said.length !== 5) return false;
+  const [joinRef, ref, topic, event] = said;
+  return [joinRef, ref].every((id) => id === null || fitsField(id)) && fitsField(topic) && fitsField(event);
+}
+
 /**
  * Returns the draft that would send a recorded message again, or `null` if the message was not recorded completely.
  * The user must replace its masked secrets before it can be sent.
@@ -78,11 +100,11 @@ export function draftOf({ row, views, masked = [] }) {
   const text = textsAround(bytes, masked).join(MASKED);
   const { from, kind } = row;
   const said = views.some(({ name, tree }) => name === "JSON" && tree) ? readJson(text) : null;
-  if (Array.isArray(said) && said.length === 5 && typeof said[2] === "string" && typeof said[3] === "string") {
+  if (kind === "text" && fitsChannelForm(said)) {
     const [joinRef, ref, topic, event, payload] = said;
     const draft = { kind: "channel", topic, event, payload: writeJson(payload, 2) };
     return { from, ...draft, joinRef: joinRef ?? "", ref: ref ?? "" };
   }
-  if (kind === "text") return { from, kind: "text", text };
+  if (kind === "text") return { from, kind: "text", text, recorded: text };
   return { from, kind: "binary", hex: digitsOf(bytes, masked).join(" ") };
 }

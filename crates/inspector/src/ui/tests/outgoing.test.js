@@ -54,7 +54,12 @@ test("cl_in14_what_was_said_can_be_said_again", () => {
     kind: "text",
     text: said,
   });
-  assert.deepEqual(draftOf(opened("Hello", {}, null)), { from: "client", kind: "text", text: "Hello" });
+  assert.deepEqual(draftOf(opened("Hello", {}, null)), {
+    from: "client",
+    kind: "text",
+    text: "Hello",
+    recorded: "Hello",
+  });
   assert.deepEqual(draftOf(opened("\x00\xff", { kind: "binary" }, null)), {
     from: "client",
     kind: "binary",
@@ -62,6 +67,24 @@ test("cl_in14_what_was_said_can_be_said_again", () => {
   });
   assert.equal(draftOf(opened("cut sho", { message_bytes: 9 }, null)), null);
   assert.equal(draftOf(opened("", { kind: "ping", fragments: 0 }, null)), null);
+});
+
+test("the_form_does_not_change_a_message_that_is_sent_again", () => {
+  const sent = (/** @type {string} */ text, edit = (/** @type {string} */ shown) => shown) => {
+    const views = [
+      { name: "JSON", tree: text.startsWith("[") },
+      { name: "Base64", text: btoa(text) },
+    ];
+    const opened = /** @type {any} */ ({ row: row({ message_bytes: text.length }), views });
+    const draft = draftOf(opened) ?? assert.fail("no draft");
+    const inField = edit((draft.text ?? "").replace(/\r\n?/g, "\n"));
+    return /** @type {{text: string}} */ (outgoing(1, "client", { ...draft, text: inField })[1]).text;
+  };
+  for (const text of ['[1,2,"room:1","said",{}]', '["","1"," a","",{}]', "PUB a 2\r\nhi\r\n", "a\rb\nc\r\n"]) {
+    assert.equal(sent(text), text);
+  }
+  const edited = sent("PUB a 2\r\nhi\r\n", (shown) => shown.replace("hi", "ho"));
+  assert.equal(edited, "PUB a 2\r\nho\r\n");
 });
 
 test("a_masked_secret_is_not_sent_until_the_user_replaces_it", () => {
