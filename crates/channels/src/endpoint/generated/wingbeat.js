@@ -608,6 +608,7 @@ const MAX_BATCH_LINES = 100;
 const SAFE_BATCH_LENGTH = 131072;
 const BATCH_MS = 5e3;
 const USUAL_BODY_LIMIT = 8e6;
+const STANDALONE_MESSAGE_LIMIT = 262144;
 const MAX_KEPT_ALIVE = 6e4;
 const MAX_KEPT_ALIVE_WHILE_OPEN = 16e3;
 const MS_PER_CHARACTER = 1.5;
@@ -731,7 +732,8 @@ var LongPoll = class {
 			maxLength = Math.min(body.length * BATCH_MS / (Date.now() - begun + 1), 8 * SAFE_BATCH_LENGTH);
 			if (status === 200) continue;
 			this._lines = [];
-			if (!status && new Blob([body]).size > USUAL_BODY_LIMIT) this._fail(status, 1009, "message too big");
+			const bytes = new Blob([body]).size;
+			if (status === 408 && lines.length === 1 && bytes > STANDALONE_MESSAGE_LIMIT || !status && bytes > USUAL_BODY_LIMIT) this._fail(status, 1009, "message too big");
 			else this._fail(status);
 		}
 	}
