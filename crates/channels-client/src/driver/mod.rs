@@ -7,6 +7,9 @@
 //! A renewal sends fresh credentials for the open socket, or for a joined channel, before the old ones expire. A
 //! question is a request from the server that a handler of the application answers.
 
+mod commands;
+mod credentials;
+
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,14 +23,12 @@ use wingbeat_phoenix::{Name, Payload, RefBuf};
 use wingbeat_websocket::{CloseCode, Message};
 
 use crate::address::SocketUrl;
-use crate::callback::call;
 use crate::connection::{ConnectFuture, Connection};
 use crate::credential_source::CredentialSource;
 use crate::credentials::ConnectCredentials;
-use crate::dispatcher::{ChannelEntry, Dispatcher, MAX_KEPT_BYTES};
+use crate::dispatcher::{Dispatcher, MAX_KEPT_BYTES};
 use crate::error::{PushError, SocketError};
-use crate::inbox::{DriverCommand, Inbox, Responder};
-use crate::listeners::{ChannelListeners, SocketListener};
+use crate::inbox::{DriverCommand, Inbox};
 use crate::options::{ClientSocketOptions, Transport};
 use crate::outage::{Outage, shown};
 use crate::param_source::ParamSource;
@@ -44,9 +45,6 @@ use crate::visible_states::VisibleStates;
 /// How many closing connections may still send their output in the background after a new connection has replaced them.
 /// Further ones are dropped at once.
 const MAX_RELEASED: usize = 4;
-/// How many renewals of the socket, or of one channel, may wait for the application at the same time. At the limit,
-/// the client ignores the server's further requests for a renewal.
-const MAX_RENEWING: usize = 4;
 /// How many bytes may be added to the output after it is full. Pushes fail then, but the client still adds joins,
 /// leaves, fresh credentials, heartbeats and errors for the server's questions. Above this limit the client drops the
 /// connection, because the server makes the client send messages and does not read them.
@@ -431,22 +429,6 @@ impl SocketDriver {
         }
     }
 
-    /// Sends the fresh credentials, or reports that the application could not provide them. After such an error the
-    /// connection stays open, and the server or the session starts another renewal.
-    fn handle_renewal(&mut self, call: TokenCall, credentials: Result<ConnectCredentials, SocketError>) {
-        match credentials {
-            Ok(credentials) => {
-                let payload = credentials.to_payload(&self.address, &self.options);
-                self.dispatcher.session.reauth(call, payload, credentials.has_token(), now());
-            }
-            Err(error) => {
-                tracing::warn!(error = shown(&error).as_str(), "cannot renew the socket before it expires");
-                self.dispatcher.listeners.handle_error(&error);
-                self.dispatcher.session.finish_renewal(call.round, &Err(PushError::Params(Arc::new(error))), now());
-            }
-        }
-    }
-
     fn handle_end(&mut self, closed: ConnectionEnd, now: Instant) {
         tracing::debug!(code = closed.code.value(), reason = closed.reason, "closed");
         self.dispatcher.session.handle_closed(closed.code, now);
@@ -556,139 +538,6 @@ impl SocketDriver {
         session.note_output(outgoing.message_ref, bytes, now());
         self.queued_bytes += connection.waiting_bytes().saturating_sub(before) as u64;
         Ok(())
-    }
-
-    /// Starts to get fresh credentials for the socket from the application.
-    fn request_credentials(&mut self, call: TokenCall) {
-        if self.renewing.len() < MAX_RENEWING {
-            let source = self.credentials.clone();
-            self.renewing.push(Box::pin(async move { (call, source.ask(call.skip_cache).await) }));
-        }
-    }
-
-    /// Starts to get a fresh payload from the application, to renew a joined channel.
-    fn request_renewal(&mut self, renewal: ChannelRenewal) {
-        let Some(entry) = self.dispatcher.channels.get(&renewal.channel) else { return };
-        // Each running call holds a clone of `renewal_calls`, and the entry holds one more.
-        if Arc::strong_count(&entry.renewal_calls) > MAX_RENEWING {
-            return;
-        }
-        let call = entry.renewal_calls.clone();
-        let payload = entry.payload.clone();
-        let limit = self.options.function_timeout();
-        self.renewing_channels.push(Box::pin(async move {
-            let payload = payload.resolve_within(limit, renewal.skip_cache).await;
-            drop(call);
-            (renewal, payload.map_err(|error| PushError::Params(error.into())))
-        }));
-    }
-
-    /// Gets the payload for the channel's attempt number `join`: at once if it is a value, or else by starting a call
-    /// of the application's function.
-    fn request_payload(&mut self, channel: ChannelId, join: u64) {
-        let Some(entry) = self.dispatcher.channels.get_mut(&channel) else { return };
-        let skip_cache = match self.dispatcher.session.rights(channel) {
-            Some(rights) => rights.token.take_skip_cache(now()),
-            None => false,
-        };
-        match entry.payload.clone() {
-            ParamSource::Value(payload) => {
-                self.dispatcher.session.handle_join_payload(channel, join, Ok(payload), now());
-            }
-            payload => {
-                // Replacing `payload_call` cancels the call for the previous join. Otherwise calls that never return
-                // would pile up.
-                let (call, cancelled) = oneshot::channel();
-                entry.payload_call = Some(call);
-                self.join_payloads.push(Box::pin(async move {
-                    let payload = tokio::select! {
-                        payload = payload.resolve(skip_cache) => payload,
-                        _ = cancelled => return None,
-                    };
-                    Some((channel, join, payload.map_err(|error| PushError::Params(error.into()))))
-                }));
-            }
-        }
-    }
-
-    fn handle_command(&mut self, command: DriverCommand, now: Instant) {
-        let is_state_call = command.is_state_call();
-        let session = &mut self.dispatcher.session;
-        match command {
-            DriverCommand::Add { channel, topic, payload } => {
-                session.add(channel, topic.clone());
-                if let Some(rights) = session.rights(channel) {
-                    rights.has_function = payload.is_function();
-                }
-                self.dispatcher.channels.insert(
-                    channel,
-                    ChannelEntry {
-                        topic,
-                        failed_joins: 0,
-                        listeners: ChannelListeners::new(channel, self.inbox.clone()),
-                        payload,
-                        payload_call: None,
-                        renewal_calls: Arc::default(),
-                    },
-                );
-            }
-            DriverCommand::RequestHistory { channel, options } => session.set_history(channel, options),
-            DriverCommand::Join { channel, timeout, answer } => {
-                if let Some(topic) = session.contested_topic(channel) {
-                    tracing::warn!(
-                        topic = topic.as_str(),
-                        "a second channel for this topic closes the first; clone the first channel, or leave it"
-                    );
-                }
-                session.join(channel, answer, timeout.unwrap_or(self.options.timeout), now);
-            }
-            DriverCommand::Push { channel, message, answer } => session.push(channel, message, answer, now),
-            DriverCommand::Overflow(channel) => session.handle_overflow(channel, now),
-            DriverCommand::Leave { channel, timeout, answer } => {
-                self.send_ready_answers(Some(channel));
-                self.dispatcher.session.leave(channel, answer, timeout.unwrap_or(self.options.timeout), now);
-            }
-            DriverCommand::Listen { channel, listener } => {
-                if let Some(entry) = self.dispatcher.channels.get_mut(&channel) {
-                    entry.listeners.add(listener);
-                    self.dispatcher.has_hooks |= entry.listeners.has_hook();
-                }
-            }
-            DriverCommand::ListenToSocket(mut listener) => {
-                if let SocketListener::Open(_, callback) = &mut listener
-                    && session.state() == SocketState::Open
-                {
-                    call(callback);
-                }
-                self.dispatcher.listeners.add(listener);
-            }
-            DriverCommand::Forget { channel: None, callback, .. } => self.dispatcher.listeners.forget(callback),
-            DriverCommand::Forget { channel: Some(channel), callback, event } => {
-                if let Some(entry) = self.dispatcher.channels.get_mut(&channel) {
-                    entry.listeners.forget(callback, event.as_deref());
-                }
-            }
-            DriverCommand::Ping(answer) => session.ping(Responder::Ping(answer, now)),
-            DriverCommand::Reauth(answer) => {
-                self.credentials.handle_demand();
-                session.renew(answer, now);
-            }
-            DriverCommand::AwaitRenewed(answer) => session.await_renewed(answer, now),
-            DriverCommand::Connect => {
-                session.connect(now);
-                // Let the waiting calls of `disconnect` return now. They wait until there is no connection, and the
-                // socket is about to connect again.
-                self.disconnect_waiters.clear();
-            }
-            DriverCommand::Disconnect { code, reason, done } => {
-                self.send_ready_answers(None);
-                self.dispatcher.session.disconnect(code, reason, now);
-                self.disconnect_waiters.push(done);
-            }
-        }
-        self.publish_states(is_state_call);
-        // Carry out the actions of this command now, so that the next command sees all its effects.
-        self.run_actions();
     }
 }
 

@@ -10,7 +10,7 @@ use wingbeat_client::callback::{Client, ClientContext, Options, spawn};
 use wingbeat_client::connection::{ConnectionOptions, Retry};
 use wingbeat_client::{Backoff, CloseCode, Message, PersistentWebSocket, WebSocket, WebSocketOptions};
 
-use super::{GAVE_UP, OUTAGE, RECOVERY, SECOND, SECRET, target};
+use super::{OUTAGE, RECOVERY, SECOND, SECRET, target};
 use crate::connection::dials::{Dials, answer, dials, open, open_with};
 use crate::support::{Log, Peer};
 
