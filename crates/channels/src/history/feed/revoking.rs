@@ -87,15 +87,15 @@ impl Feed {
     pub(in crate::history) fn take_removals(&self) -> Vec<RevocationKey> {
         self.revocations().map(|mut revocations| revocations.take_removals()).unwrap_or_default()
     }
-}
 
-#[cfg(feature = "state-file")]
-impl Feed {
     /// How long a revocation lasts; `None` if the node keeps none.
     pub(crate) fn revocations_last_for(&self) -> Option<Duration> {
         Some(self.revocations()?.lasting())
     }
+}
 
+#[cfg(feature = "state-file")]
+impl Feed {
     /// All revocations, including the summaries of those that have expired.
     pub(crate) fn all_revocations(&self) -> Vec<(RevocationKey, Revocation)> {
         let Some(revocations) = self.revocations() else { return Vec::new() };

@@ -109,7 +109,6 @@ impl Revocations {
         Self { lasting, ..Self::default() }
     }
 
-    #[cfg(feature = "state-file")]
     pub(super) fn lasting(&self) -> Duration {
         self.lasting
     }
