@@ -21,7 +21,7 @@ test("the page of a new project sends each message once", sendingLimit, async (t
     untilReady: (page) => shows(page, "Connected"),
     kill: () => program.stop("SIGKILL"),
     restart: () => program.start(),
-    field: (page) => page.getByRole("textbox", { name: "Message" }),
+    field: (page) => page.getByRole("textbox", { name: "Message", exact: true }),
     button: (page) => page.getByRole("button", { name: "Send", exact: true }),
     shown: (page) => page.locator("#messages span").allTextContents(),
     pending: (page) => page.locator("#unsent p", { hasText: "Sending…" }).locator("span").allTextContents(),

@@ -8,7 +8,7 @@ export async function enter(page, name) {
 
 /** @param {import("playwright-core").Page} page @param {string} message */
 export async function say(page, message) {
-  await page.getByRole("textbox", { name: "Message" }).fill(message);
+  await page.getByRole("textbox", { name: "Message", exact: true }).fill(message);
   await page.getByRole("button", { name: "Send", exact: true }).click();
 }
 

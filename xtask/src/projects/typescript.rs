@@ -11,8 +11,8 @@ use crate::workspace::Failure;
 /// Creates the project with the program `binary`, and tests a clone of it.
 pub(super) fn check(projects: &ProjectsFolder<'_>, binary: &Path, url: &str) -> Result<Tally, Failure> {
     let workspace = projects.workspace;
-    projects.run(&projects.folder, workspace.command(binary).args(["new", "typed", "--typescript", "--git", url]))?;
-    let project = clone(projects, &projects.folder.join("typed"))?;
+    projects.run(&projects.folder, workspace.command(binary).args(["new", "webapp", "--typescript", "--git", url]))?;
+    let project = clone(projects, &projects.folder.join("webapp"))?;
     projects.share_build_settings(&project)?;
     // Uses the lock file of `conformance`. npm keeps the locked versions of the packages that the project needs, and
     // drops the others.
@@ -36,11 +36,11 @@ pub(super) fn check(projects: &ProjectsFolder<'_>, binary: &Path, url: &str) -> 
 /// Returns the folder of the copy.
 fn clone(projects: &ProjectsFolder<'_>, project: &Path) -> Result<PathBuf, Failure> {
     for arguments in
-        [&["init", "--quiet"][..], &["add", "--all"], &["checkout-index", "--all", "--prefix=../typed-clone/"]]
+        [&["init", "--quiet"][..], &["add", "--all"], &["checkout-index", "--all", "--prefix=../webapp-clone/"]]
     {
         projects.run(project, projects.workspace.command("git").args(arguments))?;
     }
-    let clone = project.with_file_name("typed-clone");
+    let clone = project.with_file_name("webapp-clone");
     super::configure(&clone, &fs::read_to_string(project.join(".cargo/config.toml"))?)?;
     Ok(clone)
 }
