@@ -82,7 +82,7 @@ impl HeapServer {
         let running = endpoint.start(not_found()).expect("the server starts");
         let worker = running.workers().ids().next().expect("it has one worker");
         let (told, done) = mpsc::channel();
-        let watch = move |_: &mut wingbeat_transport::Turn| {
+        let watch = move |_: &mut wingbeat_transport::workers::Turn| {
             watch_this_thread();
             told.send(()).expect("somebody waits for it");
         };

@@ -162,7 +162,7 @@ pub(crate) fn broadcast(members: usize, count: usize) -> io::Result<usize> {
     let worker = workers.ids().next().ok_or_else(|| Error::other("there is one worker"))?;
     let (done, outcome) = mpsc::channel();
     let handle = server.handle.clone();
-    let job = move |turn: &mut wingbeat_transport::Turn| {
+    let job = move |turn: &mut wingbeat_transport::workers::Turn| {
         let payload = Payload::json(&serde_json::json!({ "m": "x".repeat(56) })).map_err(Error::other);
         let nothing = EncodedMessage::text("");
         let sent = payload.and_then(|payload| {

@@ -6,7 +6,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use wingbeat_transport::Turn;
+use wingbeat_transport::workers::Turn;
 
 use crate::channels::{Server, TIMEOUT};
 

@@ -16,9 +16,12 @@ use axum::serve::ListenerExt;
 use clap::{Parser, ValueEnum};
 use futures_util::{SinkExt as _, StreamExt as _};
 use slab::Slab;
+use wingbeat_transport::listen::{Listener, TlsConfig};
+use wingbeat_transport::options::{CheckOrigin, WhenFull};
+use wingbeat_transport::workers::{ConnectionId, Turn, WorkerId};
 use wingbeat_transport::{
-    AxumSocket, CheckOrigin, Closed, Config, ConnectionId, Context, DeflateConfig, EncodedMessage, Handler, Listener,
-    Message, Server, SocketOptions, TlsConfig, Turn, WebSocket, WebSocketUpgrade, WhenFull, WorkerId, not_found,
+    AxumSocket, Closed, Config, Context, DeflateConfig, EncodedMessage, Handler, Message, Server, SocketOptions,
+    WebSocket, WebSocketUpgrade, not_found,
 };
 use wingbeat_websocket::Limits;
 

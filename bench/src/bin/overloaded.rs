@@ -8,7 +8,8 @@ use clap::Parser;
 use serde::Deserialize;
 use wingbeat::LongPollOptions;
 use wingbeat::prelude::*;
-use wingbeat::transport::{DeflateConfig, Listener, TlsConfig};
+use wingbeat::transport::DeflateConfig;
+use wingbeat::transport::listen::{Listener, TlsConfig};
 use wingbeat_bench::load::overload::{CALLBACK_TIME, SMALL_BYTES};
 
 /// The address of the TLS listener. Clients get it in the reply to a join, because the program prints only the address

@@ -8,9 +8,9 @@ use axum::Router;
 use axum::response::Html;
 use axum::routing::get;
 use serde_json::json;
-use wingbeat_transport::{
-    Config, Context, DeflateConfig, Handler, Listener, Message, Request, Server, SocketOptions, TlsConfig,
-};
+use wingbeat_transport::listen::{Listener, TlsConfig};
+use wingbeat_transport::mount::Request;
+use wingbeat_transport::{Config, Context, DeflateConfig, Handler, Message, Server, SocketOptions};
 
 struct Echo {
     version: String,

@@ -9,10 +9,9 @@ use std::time::Duration;
 
 use clap::Parser;
 use serde_json::json;
-use wingbeat_transport::{
-    Config, Context, Handler, Listener, Message, Network, Request, Server, Signal, Signals, SocketOptions, TlsConfig,
-    not_found,
-};
+use wingbeat_transport::listen::{Listener, Network, TlsConfig};
+use wingbeat_transport::mount::Request;
+use wingbeat_transport::{Config, Context, Handler, Message, Server, Signal, Signals, SocketOptions, not_found};
 use wingbeat_websocket::CloseCode;
 
 /// Serves clients that connect through proxies on this machine.

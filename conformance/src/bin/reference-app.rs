@@ -10,7 +10,8 @@ use clap::Parser;
 #[cfg(feature = "nodes")]
 use wingbeat_channels::Endpoint;
 use wingbeat_conformance::reference_app;
-use wingbeat_transport::{Drain, Listener, Signal, Signals};
+use wingbeat_transport::listen::Listener;
+use wingbeat_transport::{Drain, Signal, Signals};
 
 /// Serves the reference app, from whose Phoenix version the transcripts were recorded.
 #[derive(Parser)]
@@ -77,9 +78,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
 }
 
 #[cfg(feature = "tls")]
-fn self_signed() -> Result<wingbeat_transport::TlsConfig, Box<dyn Error>> {
+fn self_signed() -> Result<wingbeat_transport::listen::TlsConfig, Box<dyn Error>> {
     let own = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
-    Ok(wingbeat_transport::TlsConfig::from_pem(own.cert.pem().as_bytes(), own.signing_key.serialize_pem().as_bytes())?)
+    Ok(wingbeat_transport::listen::TlsConfig::from_pem(
+        own.cert.pem().as_bytes(),
+        own.signing_key.serialize_pem().as_bytes(),
+    )?)
 }
 
 /// The connection to other nodes of the app.

@@ -4,8 +4,9 @@
 
 use axum::Router;
 use axum::routing::any;
+use wingbeat_transport::options::CheckOrigin;
 use wingbeat_transport::{
-    CheckOrigin, Context, DeflateConfig, Handler, Message, Server, SocketOptions, WebSocket, WebSocketUpgrade,
+    Context, DeflateConfig, Handler, Message, Server, SocketOptions, WebSocket, WebSocketUpgrade,
 };
 use wingbeat_websocket::Limits;
 

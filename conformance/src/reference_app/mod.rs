@@ -21,7 +21,7 @@ use wingbeat_channels::{
     CheckOrigin, Config, Endpoint, EndpointHandle, Error, History, LongPollOptions, MountOptions, PresenceOptions,
     Refusal, Running,
 };
-use wingbeat_transport::Listener;
+use wingbeat_transport::listen::Listener;
 
 pub use board::with_boards;
 use sockets::{AuthSocket, BearerSocket, ExpiringSocket, PlainSocket, RejectSocket, UserSocket};

@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use wingbeat_inspector::proxy::{Proxy, ProxyOptions};
 use wingbeat_inspector::{Recorder, RecorderOptions};
-use wingbeat_transport::TlsConfig;
+use wingbeat_transport::listen::TlsConfig;
 
 use clients::{Burst, Client, Outcome};
 use server::EchoServer;

@@ -7,10 +7,9 @@ use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, Joined, LongPollOptions, MountOptions, Outcome, Params, Payload,
     RawEvent, Refusal, Routes, Running, Socket, Topic, not_found,
 };
-use wingbeat_transport::{
-    self as transport, Handler, HttpAnswer, HttpMount, Listener, Message, Request, RequestBody, ResponseBody,
-    SocketOptions, TlsConfig,
-};
+use wingbeat_transport::listen::{Listener, TlsConfig};
+use wingbeat_transport::mount::{HttpAnswer, HttpMount, Request, RequestBody, ResponseBody};
+use wingbeat_transport::{self as transport, Handler, Message, SocketOptions};
 
 pub(crate) struct EchoServer(Running);
 

@@ -3,5 +3,4 @@
 
 mod channels_client;
 mod history;
-mod old_names;
 mod secrets;

@@ -16,7 +16,8 @@ use wingbeat::redis::Redis;
 use wingbeat::supabase::{Keys, Supabase};
 use wingbeat::testing::{TestEndpoint, assert_reply};
 use wingbeat::token::Tokens;
-use wingbeat::transport::{self, Accept, Answer, Handshake, Mount, Request, Server, Upgrade, WebSocket};
+use wingbeat::transport::mount::{Accept, Answer, Handshake, Mount, Request, Upgrade};
+use wingbeat::transport::{self, Server, WebSocket};
 use wingbeat_testkit::{PATIENCE, Peer, upgrade};
 
 /// The secret that no output may show. It is valid base64, so that it can be the content of a key.
@@ -43,8 +44,8 @@ fn settings_and_their_errors_show_no_secret() {
     let redis = Redis::connect(format!("redis://shop:{MARKER}@127.0.0.1")).with_user("shop", MARKER);
     assert_hidden((nats, redis));
     let cut = format!("-----BEGIN PRIVATE KEY-----\\n{MARKER}");
-    assert_hidden(transport::TlsConfig::from_pem(cut.as_bytes(), cut.as_bytes()).unwrap_err());
-    assert_hidden(transport::TlsConfig::from_pem_files(&cut, &cut).unwrap_err());
+    assert_hidden(transport::listen::TlsConfig::from_pem(cut.as_bytes(), cut.as_bytes()).unwrap_err());
+    assert_hidden(transport::listen::TlsConfig::from_pem_files(&cut, &cut).unwrap_err());
     assert_hidden(TlsOptions::system().with_certificate_pem(b"", cut.as_bytes()).unwrap_err());
     assert_hidden(Access::Token(MARKER.into()));
     assert_hidden(format!("ws://127.0.0.1/socket?token={MARKER}").parse::<Target>().unwrap());

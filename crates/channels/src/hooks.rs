@@ -7,8 +7,10 @@ use std::time::SystemTime;
 
 use wingbeat_base::{ExpiryTime, warn_throttled};
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
+use wingbeat_transport::SendError;
 pub use wingbeat_transport::hooks::{QueueAccount, QueueCharge, ServerMemory};
-use wingbeat_transport::{ListenAddress, Redaction, SendError};
+use wingbeat_transport::listen::ListenAddress;
+use wingbeat_transport::observer::Redaction;
 
 use crate::channel::{Channel, ChannelCommand, ChannelExpiry, Context, ExpiryPlan, Reply};
 pub use crate::channel::{ForwardedOutcome, PushForwarder};

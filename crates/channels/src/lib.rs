@@ -124,4 +124,7 @@ pub use telemetry::{
 pub use tracing::Level;
 pub use wingbeat_phoenix::{IntoPayload, Msgpack, Payload, PayloadError, RawEvent, Serializer, Topic, V1Json, V2Json};
 pub use wingbeat_token as token;
-pub use wingbeat_transport::{CheckOrigin, ConnectionId, DeflateConfig, NotFound, OriginPattern, not_found};
+pub use wingbeat_transport::options::{CheckOrigin, OriginPattern};
+pub use wingbeat_transport::service::NotFound;
+pub use wingbeat_transport::workers::ConnectionId;
+pub use wingbeat_transport::{DeflateConfig, not_found};

@@ -7,7 +7,8 @@
 use http::Uri;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use wingbeat_phoenix::from_utf8;
-use wingbeat_transport::{Redaction, Request};
+use wingbeat_transport::mount::Request;
+use wingbeat_transport::observer::Redaction;
 
 /// The deepest nesting of brackets. Deeper keys are an error. Known clients use at most three levels.
 const MAX_DEPTH: usize = 16;

@@ -11,7 +11,8 @@ use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, Outcome, Params, Payload, RawEvent,
     Reason, Refusal, Routes, Socket, Topic, not_found,
 };
-use wingbeat_transport::{ConnectionId, Direction, Frame, Observer};
+use wingbeat_transport::observer::{Direction, Frame, Observer};
+use wingbeat_transport::workers::ConnectionId;
 
 use crate::support::{Client, Started};
 

@@ -13,7 +13,8 @@ use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, DrainOptions, Drainer, Endpoint, Joined, MountOptions, ObservedTerminate,
     Observer, Outcome, Params, Payload, RawEvent, Refusal, Routes, Socket, Topic,
 };
-use wingbeat_transport::{Context as ConnectionContext, Drain, DrainRound, Handler, Message, SocketOptions};
+use wingbeat_transport::options::DrainRound;
+use wingbeat_transport::{Context as ConnectionContext, Drain, Handler, Message, SocketOptions};
 
 struct UserSocket;
 

@@ -11,7 +11,7 @@ use wingbeat_channels::{
     MountOptions, Outcome, Params, Payload, RawEvent, Refusal, Routes, Socket, Topic, not_found,
 };
 use wingbeat_testkit::{Peer, eventually, upgrade};
-use wingbeat_transport::{Listener, Network};
+use wingbeat_transport::listen::{Listener, Network};
 
 use crate::support::Started;
 

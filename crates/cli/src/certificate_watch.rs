@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io, thread};
 
-use wingbeat::transport::{TlsConfig, TlsError};
+use wingbeat::transport::listen::{TlsConfig, TlsError};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::http::{HeaderName, HeaderValue};
 use clap::Args;
 use wingbeat::client::{ConnectOptions, PingOptions, Proxy, TlsOptions, TlsOptionsError};
-use wingbeat::transport::Redaction;
+use wingbeat::transport::observer::Redaction;
 use wingbeat_base::pem;
 
 use crate::exit::Failure;

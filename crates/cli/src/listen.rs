@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
-use wingbeat::transport::{Listener, Network, TlsConfig};
+use wingbeat::transport::listen::{Listener, Network, TlsConfig};
 use wingbeat::{Config, Running};
 use wingbeat_base::setting;
 

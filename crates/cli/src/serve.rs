@@ -280,7 +280,7 @@ fn announce(lines: Vec<String>) {
 /// Reloads the TLS certificates and Supabase's JWKS file. An error in one of them does not stop the other from being
 /// reloaded.
 fn reload_files(running: &wingbeat::Running, config: &wingbeat::transport::Config, jwks: Option<&JwksFile>) {
-    let has_tls = config.listeners.iter().any(wingbeat::transport::Listener::has_tls);
+    let has_tls = config.listeners.iter().any(wingbeat::transport::listen::Listener::has_tls);
     if has_tls {
         match running.reload_tls() {
             Ok(()) => tracing::info!("reloaded the TLS certificates"),

@@ -116,7 +116,7 @@ fn restart(signal: &str, clients: usize) -> (Tally, bool) {
 fn a_rolling_restart_closes_with_1012_and_refuses_nobody_in_real_time() {
     const CLIENTS: usize = 300;
 
-    let _ = wingbeat::transport::raise_open_files_limit();
+    let _ = wingbeat::transport::listen::raise_open_files_limit();
     let (tally, is_in_order) = restart("TERM", CLIENTS);
     assert!(is_in_order);
     assert_eq!(tally.restarts.into_inner(), CLIENTS, "each got 1012 before the end");

@@ -111,6 +111,7 @@ async fn a_ca_file_checks_issuer_name_and_dates_and_the_opt_out_checks_only_the_
 #[test]
 fn a_listener_says_that_it_needs_version_3() {
     let own = Certificate::version_1(&Certificate::new("root", None, authority));
-    let refused = wingbeat_transport::TlsConfig::from_pem(own.pem().as_bytes(), own.key.serialize_pem().as_bytes());
+    let refused =
+        wingbeat_transport::listen::TlsConfig::from_pem(own.pem().as_bytes(), own.key.serialize_pem().as_bytes());
     assert!(refused.unwrap_err().to_string().contains("expected X.509 version 3"));
 }

@@ -11,7 +11,7 @@ use tokio_rustls::LazyConfigAcceptor;
 use wingbeat_client::{ConnectOptions, DialOptions, TlsOptions, WebSocket};
 use wingbeat_engine::hooks::BrokerTls;
 use wingbeat_testkit::Identity;
-use wingbeat_transport::TlsConfig;
+use wingbeat_transport::listen::TlsConfig;
 
 /// Installs a provider with one cipher suite and one signature scheme.
 fn install() -> &'static Arc<CryptoProvider> {

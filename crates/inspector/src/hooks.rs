@@ -1,6 +1,6 @@
 //! Items for Wingbeat's other crates. They may change in any release.
 
-use wingbeat_transport::Redaction;
+use wingbeat_transport::observer::Redaction;
 
 use crate::format::{self, ReadError, Recording};
 use crate::masking::SecretNames;

@@ -6,9 +6,9 @@ use std::sync::{Arc, OnceLock, Weak};
 use foldhash::fast::RandomState;
 use parking_lot::Mutex;
 use wingbeat_channels::{EndpointHandle, ObservedConnect, ObservedJoin, ObservedTerminate, Transport, Verdict};
-use wingbeat_transport::{
-    Cause, Closed, ConnectionHandle, ConnectionId, Direction, EncodedMessage, Exchange, Frame, MessageKind, Workers,
-};
+use wingbeat_transport::observer::{Direction, Exchange, Frame};
+use wingbeat_transport::workers::{ConnectionId, Workers};
+use wingbeat_transport::{Cause, Closed, ConnectionHandle, EncodedMessage, MessageKind};
 use wingbeat_websocket::{CloseCode, Message, ProtocolError, RawFrame};
 
 use crate::record::{Connection, Handshake, Side, Timestamp};
@@ -92,7 +92,7 @@ impl Tap {
     }
 }
 
-impl wingbeat_transport::Observer for Tap {
+impl wingbeat_transport::observer::Observer for Tap {
     fn handle_open(&self, exchange: &Exchange<'_>) {
         if let Some(tape) = self.open(exchange)
             && let Some(connection) = exchange.connection

@@ -16,7 +16,8 @@ use wingbeat_channels_client as client;
 use wingbeat_client::{ConnectOptions, WebSocket};
 use wingbeat_inspector::{Access, Inspector, RecorderOptions};
 use wingbeat_testkit::{ask, upgrade};
-use wingbeat_transport::{CloseCode, OwnedMessage, Redaction};
+use wingbeat_transport::observer::Redaction;
+use wingbeat_transport::{CloseCode, OwnedMessage};
 
 /// A socket with a user name.
 struct User(String);

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use wingbeat_channels::hooks::{self, Extension, Inbox, LeaseKeeper};
 use wingbeat_channels::{Adapter, Endpoint};
 use wingbeat_phoenix::TopicPattern;
-use wingbeat_transport::Workers;
+use wingbeat_transport::workers::Workers;
 
 use crate::cluster::{RoomCluster, host};
 use crate::instance::RoomKind;

@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 use tokio::task::yield_now;
 use wingbeat_channels::hooks::{self, PushForwarder, Recipient};
 use wingbeat_channels::{Channel, Context, IntoPayload, Outcome, Payload, PayloadError, Refusal};
-use wingbeat_transport::timeout;
+use wingbeat_transport::workers::timeout;
 
 use crate::access::CallFilter;
 use crate::cluster::remote::{CallLine, CallOrder, RemoteMember};

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use wingbeat_base::alarms::Alarms;
 use wingbeat_channels::{EndpointHandle, Refusal, Topic, hooks};
 use wingbeat_transport::hooks::QueueAccount;
-use wingbeat_transport::{TaskGuard, WorkerId, Workers};
+use wingbeat_transport::workers::{TaskGuard, WorkerId, Workers};
 
 use crate::cluster::RoomCluster;
 use crate::cluster::ownership::RoomOwnership;

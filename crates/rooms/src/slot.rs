@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::Mutex;
 use wingbeat_channels::Topic;
 use wingbeat_channels::hooks::Recipient;
-use wingbeat_transport::WorkerId;
+use wingbeat_transport::workers::WorkerId;
 
 use crate::instance::RoomKind;
 use crate::queue::{QueueTicket, RoomQueue};

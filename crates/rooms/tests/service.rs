@@ -29,7 +29,8 @@ use wingbeat_channels::{
 };
 use wingbeat_rooms::{Member, Room, RoomContext, RoomError, RoomOptions, WithRoom};
 use wingbeat_testkit::{PATIENCE, Peer, block_on, eventually};
-use wingbeat_transport::{CloseCode, Drain, Server, WebSocketUpgrade, Workers};
+use wingbeat_transport::workers::Workers;
+use wingbeat_transport::{CloseCode, Drain, Server, WebSocketUpgrade};
 
 use crate::faulty_adapter::{Call, FaultyAdapter};
 

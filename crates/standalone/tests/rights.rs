@@ -10,7 +10,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::Parser;
 use ring::hmac;
 use serde_json::{Value, json};
-use wingbeat::transport::Listener;
+use wingbeat::transport::listen::Listener;
 use wingbeat::{Config, Endpoint, Running};
 use wingbeat_standalone::Options;
 use wingbeat_testkit::Peer;

@@ -12,7 +12,7 @@ use serde_json::json;
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::time::{sleep, timeout};
 use wingbeat::channels_client::{ClientSocketOptions, Socket, SocketError, Transport};
-use wingbeat::transport::Listener;
+use wingbeat::transport::listen::Listener;
 use wingbeat::{Config, Endpoint};
 use wingbeat_standalone::Options;
 

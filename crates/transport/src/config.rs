@@ -92,7 +92,7 @@ pub struct Config {
     /// [output](Self::output_budget_bytes), and one for the server's own queues. The third is the input budget:
     /// messages that are arriving or wait to be handled, and the bodies that mounts read from clients. A message above
     /// 64 KiB waits for about 10 s until its whole size fits. After that, the server closes the connection with 1013,
-    /// or refuses the request with [`BodyError::Busy`](crate::BodyError::Busy). Up to 16 KiB for each connection do not
+    /// or refuses the request with [`BodyError::Busy`](crate::mount::BodyError::Busy). Up to 16 KiB for each connection do not
     /// count.
     pub memory_bytes: usize,
     /// The default of `memory_bytes`, unless a cgroup or [`with_memory_bytes`](Self::with_memory_bytes) has stated it.

@@ -101,7 +101,7 @@ impl Context<'_> {
     }
 
     /// The client's address: the one from a trusted proxy, else the other end of the TCP connection; see
-    /// [`Listener`](crate::Listener). `None` for a Unix socket, and possibly after the client has disconnected.
+    /// [`Listener`](crate::listen::Listener). `None` for a Unix socket, and possibly after the client has disconnected.
     #[must_use]
     pub fn peer_addr(&self) -> Option<SocketAddr> {
         self.connection_ref().peer_addr()
@@ -326,7 +326,7 @@ impl Context<'_> {
     }
 
     /// Changes the [idle timeout](crate::SocketOptions::idle_timeout), counted from now; `None` for no limit. This has
-    /// no effect if the connection has a [`KeepAlive`](crate::KeepAlive).
+    /// no effect if the connection has a [`KeepAlive`](crate::options::KeepAlive).
     pub fn set_idle_timeout(&mut self, idle_timeout: impl Into<Option<Duration>>) {
         let idle_timeout = idle_timeout.into();
         self.connection().change_life(|life| life.set_idle_timeout(idle_timeout));
@@ -359,14 +359,14 @@ impl Context<'_> {
         self.connection().take_missed()
     }
 
-    /// The number of messages to this connection that were dropped so far, see [`WhenFull`](crate::WhenFull).
+    /// The number of messages to this connection that were dropped so far, see [`WhenFull`](crate::options::WhenFull).
     #[must_use]
     pub fn dropped(&self) -> u64 {
         self.connection_ref().rare.as_ref().map_or(0, |rare| rare.dropped)
     }
 
     /// The time that the peer took to answer the server's last Ping. `None` before the first answer, and without
-    /// a [`KeepAlive`](crate::KeepAlive).
+    /// a [`KeepAlive`](crate::options::KeepAlive).
     #[must_use]
     pub fn rtt(&self) -> Option<Duration> {
         self.connection_ref().life.keep_alive()?.rtt

@@ -67,12 +67,13 @@ mod tests {
         assert_eq!(format!("{listen:?}"), "cannot listen on 127.0.0.1:80: not permitted");
         let path = Error::Path { path: "chat".to_owned(), why: "it does not begin with '/'" };
         assert_eq!(format!("{path:?}"), "path \"chat\" cannot be mounted: it does not begin with '/'");
-        let tls = crate::TlsConfig::from_pem_files("/nowhere/chain.pem", "/nowhere/key.pem").expect_err("no file");
+        let tls =
+            crate::listen::TlsConfig::from_pem_files("/nowhere/chain.pem", "/nowhere/key.pem").expect_err("no file");
         let cause = std::fs::read("/nowhere/chain.pem").expect_err("no file");
         assert_eq!(format!("{tls:?}"), format!("cannot read /nowhere/chain.pem: {cause}"));
-        let network = "10.0.0.0/33".parse::<crate::Network>().expect_err("33 bits");
+        let network = "10.0.0.0/33".parse::<crate::listen::Network>().expect_err("33 bits");
         assert!(format!("{network:?}").contains("is not a network"), "{network:?}");
-        let origin = "example.com".parse::<crate::OriginPattern>().expect_err("no scheme");
+        let origin = "example.com".parse::<crate::options::OriginPattern>().expect_err("no scheme");
         assert!(format!("{origin:?}").contains("is not an origin"), "{origin:?}");
     }
 

@@ -14,7 +14,7 @@ use crate::worker::inbox::{Command, Inbox};
 use crate::worker::turn::Turn;
 
 /// A handle to a connection, for any thread. It does not keep the connection open. A clone increments a reference
-/// count. [`Turn::send_to`](crate::Turn::send_to) and similar methods need only the [`id`](Self::id), which is `Copy`.
+/// count. [`Turn::send_to`](crate::workers::Turn::send_to) and similar methods need only the [`id`](Self::id), which is `Copy`.
 ///
 /// The worker executes the commands of one thread in order. A method returns `Ok` when the command is in the worker's
 /// inbox. The connection may end before the worker executes the command;
@@ -47,7 +47,7 @@ impl ConnectionHandle {
     }
 
     /// Sends a message. If the peer does not read and its output queue is full, the mount's
-    /// [`WhenFull`](crate::WhenFull) decides what happens.
+    /// [`WhenFull`](crate::options::WhenFull) decides what happens.
     ///
     /// # Errors
     /// [`SendError::Busy`] if the worker's inbox is full, [`SendError::Closed`] if the worker has ended.
@@ -55,7 +55,7 @@ impl ConnectionHandle {
         self.inbox.post(Command::Send { to: self.id, message, written: None })
     }
 
-    /// As [`send`](Self::send), but the message is never [dropped](crate::WhenFull). Use it to answer a message of the
+    /// As [`send`](Self::send), but the message is never [dropped](crate::options::WhenFull). Use it to answer a message of the
     /// peer.
     ///
     /// ```

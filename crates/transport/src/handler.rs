@@ -106,7 +106,7 @@ pub trait Handler: Any + Send {
     fn handle_pong(&mut self, payload: &[u8], cx: &mut Context<'_>) {}
 
     /// Called for each value from [`ConnectionHandle::info`](crate::ConnectionHandle::info) or
-    /// [`Turn::info`](crate::Turn::info).
+    /// [`Turn::info`](crate::workers::Turn::info).
     fn handle_info(&mut self, info: Info, cx: &mut Context<'_>) {}
 
     /// Called once when a [congested](Context::is_congested) connection has written enough: at most half of
@@ -117,7 +117,7 @@ pub trait Handler: Any + Send {
     ///
     /// - The peer reads.
     /// - [`Context::take_missed`] has dropped messages to report.
-    /// - Only messages that [may be dropped](crate::Shedding) keep the connection congested.
+    /// - Only messages that [may be dropped](crate::options::Shedding) keep the connection congested.
     fn handle_drained(&mut self, cx: &mut Context<'_>) {}
 
     /// Called exactly once, as the last callback, when the connection has ended for any reason. Nothing can be sent any

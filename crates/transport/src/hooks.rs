@@ -43,7 +43,7 @@ impl Context<'_> {
     #[must_use]
     pub fn waiting_bytes(&self) -> usize {
         let connection = self.connection_ref();
-        connection.output.len() + connection.stream.long_poll().map_or(0, crate::MemoryStream::waiting_bytes)
+        connection.output.len() + connection.stream.long_poll().map_or(0, crate::in_memory::MemoryStream::waiting_bytes)
     }
 
     /// For `wingbeat-channels`: sets whether the server sends Pings to a silent client, whose Pongs then keep the

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-/// The id of a worker of a server: 0 to [`Workers::len`](crate::Workers::len) - 1.
+/// The id of a worker of a server: 0 to [`Workers::len`](crate::workers::Workers::len) - 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WorkerId(pub(crate) u16);
 

@@ -70,9 +70,9 @@ pub use crate::http::extractor::WebSocketUpgrade;
 pub use crate::http::not_found;
 pub use crate::message::EncodedMessage;
 pub use crate::message_stream::MessageStream;
-#[doc(inline)]
-pub use crate::options::SocketOptions;
 pub use crate::options::drain::Drain;
+#[doc(inline)]
+pub use crate::options::{DeflateConfig, SocketOptions};
 #[cfg(feature = "axum-ws")]
 pub use crate::recv_loop::axum_socket::AxumSocket;
 pub use crate::recv_loop::queue::Incoming;
@@ -80,44 +80,6 @@ pub use crate::recv_loop::websocket::WebSocket;
 pub use crate::send_error::SendError;
 pub use crate::server::Server;
 pub use crate::server::running::Running;
+#[doc(inline)]
+pub use crate::workers::{Signal, Signals};
 pub use wingbeat_websocket::{CloseCode, Fragment, Message, MessageKind, OwnedMessage};
-
-// Up to 0.1.2, all names were at the root. These paths keep working. The compiler does not warn of a deprecated
-// re-export.
-#[deprecated(note = "import it from the module `in_memory`")]
-#[doc(hidden)]
-pub use crate::in_memory::{MemoryClient, MemoryLimits, MemoryStream, memory};
-#[deprecated(note = "import it from the module `listen`")]
-#[doc(hidden)]
-pub use crate::listen::{
-    ForwardedFields, ListenAddress, Listener, Network, NetworkError, TlsConfig, TlsError, raise_open_files_limit,
-};
-#[deprecated(note = "import it from the module `mount`")]
-#[doc(hidden)]
-pub use crate::mount::{
-    Accept, Answer, BodyError, Extension, Handshake, HttpAnswer, HttpMount, Mount, OpeningError, PathParams, Request,
-    RequestBody, ResponseBody, StatusCode, Upgrade, refuse,
-};
-#[deprecated(note = "import it from the module `observer`")]
-#[doc(hidden)]
-pub use crate::observer::{Direction, Exchange, Frame, Observer, Redaction, RequestHead, Stats};
-#[deprecated(note = "import it from the module `options`")]
-#[doc(hidden)]
-pub use crate::options::{
-    Allowance, CheckOrigin, Compression, DeflateBudget, DeflateConfig, DeflateParams, DrainRound, Drainer, KeepAlive,
-    Limits, OriginError, OriginPattern, RateLimit, RateLimitAction, Shedding, WhenFull, WhenShed,
-};
-#[cfg(feature = "axum")]
-#[deprecated(note = "import it from the module `service`")]
-#[doc(hidden)]
-pub use crate::service::WebSocketUpgradeRejection;
-#[deprecated(note = "import it from the module `service`")]
-#[doc(hidden)]
-pub use crate::service::{Http2Config, HttpService, Mounted, NotFound};
-#[cfg(feature = "testing")]
-#[deprecated(note = "import it from the module `workers`")]
-#[doc(hidden)]
-pub use crate::workers::LocalWorker;
-#[deprecated(note = "import it from the module `workers`")]
-#[doc(hidden)]
-pub use crate::workers::{ConnectionId, OpenError, Signal, Signals, TaskGuard, Turn, WorkerId, Workers, timeout};

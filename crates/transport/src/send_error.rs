@@ -10,8 +10,8 @@ pub enum SendError {
     /// The peer does not read, and its output queue is full. The server closes the connection with 1013.
     #[error("the output of the connection is full")]
     Full,
-    /// The peer does not read, its output queue is full, and the message was dropped, as [`WhenFull`](crate::WhenFull)
-    /// or [`Shedding`](crate::Shedding) allows. The connection stays open.
+    /// The peer does not read, its output queue is full, and the message was dropped, as [`WhenFull`](crate::options::WhenFull)
+    /// or [`Shedding`](crate::options::Shedding) allows. The connection stays open.
     #[error("the message was dropped: the output of the connection is full")]
     Dropped,
     /// The worker's inbox is full: it holds [`Config::max_inbox_commands`](crate::Config::max_inbox_commands) commands.

@@ -8,7 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use wingbeat_testkit::{PATIENCE, Peer, upgrade};
-use wingbeat_transport::{Context, Handler, Message, Request, Server, not_found};
+use wingbeat_transport::mount::Request;
+use wingbeat_transport::{Context, Handler, Message, Server, not_found};
 
 use crate::support::clock::block_for;
 use crate::support::{TestServer, config, echo, hold, options, probe};

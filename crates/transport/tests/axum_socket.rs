@@ -11,7 +11,8 @@ use futures_util::stream::FusedStream;
 use futures_util::{SinkExt, StreamExt};
 use wingbeat_testkit::frame::{FIN, PONG, TEXT, masked};
 use wingbeat_testkit::{Background, Peer, block_on, upgrade};
-use wingbeat_transport::{AxumSocket, Limits, MessageKind, Server, SocketOptions, WebSocketUpgrade};
+use wingbeat_transport::options::Limits;
+use wingbeat_transport::{AxumSocket, MessageKind, Server, SocketOptions, WebSocketUpgrade};
 use wingbeat_websocket::Received;
 
 use crate::duplex::block;

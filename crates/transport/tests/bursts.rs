@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use wingbeat_testkit::{Identity, block_on, dial, eventually};
-use wingbeat_transport::{
-    Cause, CloseCode, Config, ConnectionId, EncodedMessage, Listener, MemoryClient, MemoryLimits, Message, Server,
-    SocketOptions, Upgrade, WhenFull, memory,
-};
+use wingbeat_transport::in_memory::{MemoryClient, MemoryLimits, memory};
+use wingbeat_transport::listen::Listener;
+use wingbeat_transport::mount::Upgrade;
+use wingbeat_transport::options::WhenFull;
+use wingbeat_transport::workers::ConnectionId;
+use wingbeat_transport::{Cause, CloseCode, Config, EncodedMessage, Message, Server, SocketOptions};
 
 use crate::support::clock::Clock;
 use crate::support::wire::{self};

@@ -6,9 +6,9 @@ use std::collections::HashSet;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 use wingbeat_testkit::{PATIENCE, Peer, eventually};
+use wingbeat_transport::workers::{ConnectionId, Turn, WorkerId};
 use wingbeat_transport::{
-    Closed, ConnectionHandle, ConnectionId, Context, EncodedMessage, Handler, Info, Message, SendError, Server, Turn,
-    WorkerId,
+    Closed, ConnectionHandle, Context, EncodedMessage, Handler, Info, Message, SendError, Server,
 };
 use wingbeat_websocket::CloseCode;
 

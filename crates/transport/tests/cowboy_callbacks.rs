@@ -9,9 +9,9 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use tokio::sync::Notify;
 use wingbeat_testkit::frame::{FIN, PING, PONG, TEXT, masked};
 use wingbeat_testkit::{eventually, upgrade};
-use wingbeat_transport::{
-    Accept, ConnectionHandle, Context, EncodedMessage, Handler, Limits, Message, Request, Server, refuse,
-};
+use wingbeat_transport::mount::{Accept, Request, refuse};
+use wingbeat_transport::options::Limits;
+use wingbeat_transport::{ConnectionHandle, Context, EncodedMessage, Handler, Message, Server};
 use wingbeat_websocket::{CloseCode, Received};
 
 use crate::support::log::{Callbacks, log_server, logged};

@@ -7,7 +7,9 @@ use std::time::Duration;
 use http::StatusCode;
 use wingbeat_testkit::frame::{BINARY, CLOSE, FIN, TEXT, close_payload, masked};
 use wingbeat_testkit::{PATIENCE, Peer, block_on, upgrade};
-use wingbeat_transport::{CloseCode, Limits, Server, SocketOptions, refuse};
+use wingbeat_transport::mount::refuse;
+use wingbeat_transport::options::Limits;
+use wingbeat_transport::{CloseCode, Server, SocketOptions};
 
 use crate::support::log::{Callbacks, Log, log_server, logged};
 use crate::support::{TestServer, config, options};

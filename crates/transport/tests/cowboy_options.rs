@@ -51,7 +51,7 @@ fn ws_cb6_what_is_sent_leaves_in_its_order_and_nothing_follows_a_close() {
 #[test]
 fn ws_cb8_without_the_extension_saying_how_to_compress_changes_nothing() {
     let (server, _events) = probe_server(options().with_deflate(DeflateConfig::DEFAULT), |message, cx| {
-        use wingbeat_transport::Compression;
+        use wingbeat_transport::options::Compression;
         for compression in [Compression::Always, Compression::Never, Compression::Auto] {
             cx.set_compression(compression);
             cx.send(message).expect("open");

@@ -5,9 +5,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use wingbeat_testkit::{PATIENCE, Peer, block_on};
-use wingbeat_transport::{
-    ConnectionId, Context, EncodedMessage, MemoryClient, MemoryLimits, Message, Server, Turn, Upgrade, memory,
-};
+use wingbeat_transport::in_memory::{MemoryClient, MemoryLimits, memory};
+use wingbeat_transport::mount::Upgrade;
+use wingbeat_transport::workers::{ConnectionId, Turn};
+use wingbeat_transport::{Context, EncodedMessage, Message, Server};
 
 use crate::support::clock::block_for;
 use crate::support::{TestServer, config, hold, in_turn, one_probe, options, probe_server, silent};

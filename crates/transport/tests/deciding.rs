@@ -11,9 +11,8 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 use wingbeat_testkit::frame::{FIN, TEXT, masked};
 use wingbeat_testkit::{PATIENCE, eventually, upgrade};
-use wingbeat_transport::{
-    Answer, Closed, Config, Context, EncodedMessage, Handler, Handshake, Message, Mount, Request, Server, Upgrade,
-};
+use wingbeat_transport::mount::{Answer, Handshake, Mount, Request, Upgrade};
+use wingbeat_transport::{Closed, Config, Context, EncodedMessage, Handler, Message, Server};
 use wingbeat_websocket::CloseCode;
 
 use crate::support::{self, PROMPTLY, TestServer, config, options};

@@ -8,7 +8,9 @@ use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use wingbeat_testkit::{PATIENCE, Peer, block_on, upgrade};
-use wingbeat_transport::{Answer, Cause, Config, Drain, DrainRound, Drainer, Mount, Request, Server, not_found};
+use wingbeat_transport::mount::{Answer, Mount, Request};
+use wingbeat_transport::options::{DrainRound, Drainer};
+use wingbeat_transport::{Cause, Config, Drain, Server, not_found};
 use wingbeat_websocket::{CloseCode, Received};
 
 use crate::support::clock::{Clock, PRECISION, begin, poll_once};

@@ -8,10 +8,12 @@ use axum::middleware::map_response;
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use wingbeat_testkit::{Background, PATIENCE, Peer, block_on, eventually, upgrade};
-use wingbeat_transport::{
-    CheckOrigin, Config, Drain, Exchange, Limits, Listener, Message, Network, Observer, Server, StatusCode, WebSocket,
-    WebSocketUpgrade, WebSocketUpgradeRejection,
-};
+use wingbeat_transport::listen::{Listener, Network};
+use wingbeat_transport::mount::StatusCode;
+use wingbeat_transport::observer::{Exchange, Observer};
+use wingbeat_transport::options::{CheckOrigin, Limits};
+use wingbeat_transport::service::WebSocketUpgradeRejection;
+use wingbeat_transport::{Config, Drain, Message, Server, WebSocket, WebSocketUpgrade};
 
 use crate::mounted::{axum_server, over_http2};
 use crate::support::{TestServer, config, options};

@@ -5,8 +5,9 @@ use std::sync::mpsc::{Receiver, channel};
 
 use wingbeat_testkit::frame::{BINARY, CLOSE, CONTINUATION, FIN, PING, PONG, TEXT, masked};
 use wingbeat_testkit::{PATIENCE, Peer, block_on};
+use wingbeat_transport::options::Limits;
 use wingbeat_transport::{
-    Context, DeflateConfig, Fragment, Handler, Incoming, Limits, Message, MessageKind, Server, SocketOptions,
+    Context, DeflateConfig, Fragment, Handler, Incoming, Message, MessageKind, Server, SocketOptions,
 };
 use wingbeat_websocket::Received;
 
@@ -41,7 +42,7 @@ impl Handler for Parts {
 
 fn parts_server(options: SocketOptions) -> (TestServer, Receiver<String>) {
     let (told, tells) = channel();
-    let open = move |_: &wingbeat_transport::Request| Ok(Parts { told: told.clone(), bytes: 0 });
+    let open = move |_: &wingbeat_transport::mount::Request| Ok(Parts { told: told.clone(), bytes: 0 });
     (TestServer::start(Server::new(config()).handler("/", options.with_fragments(true), open)), tells)
 }
 

@@ -13,7 +13,8 @@ use hyper::body::Incoming;
 use tower_service::Service;
 use wingbeat_testkit::frame::{FIN, PING, TEXT, masked};
 use wingbeat_testkit::{PATIENCE, block_on, eventually, upgrade};
-use wingbeat_transport::{Answer, Mount, Request, Server};
+use wingbeat_transport::Server;
+use wingbeat_transport::mount::{Answer, Mount, Request};
 use wingbeat_websocket::{CloseCode, Received};
 
 use crate::support::clock::PRECISION;

@@ -11,10 +11,9 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
 use wingbeat_testkit::frame::{BINARY, CLOSE, FIN, TEXT, masked};
 use wingbeat_testkit::{Background, PATIENCE};
-use wingbeat_transport::{
-    Config, ConnectionHandle, Context, Handler, Http2Config, HttpAnswer, HttpMount, Info, Message, RequestBody,
-    ResponseBody, Server,
-};
+use wingbeat_transport::mount::{HttpAnswer, HttpMount, RequestBody, ResponseBody};
+use wingbeat_transport::service::Http2Config;
+use wingbeat_transport::{Config, ConnectionHandle, Context, Handler, Info, Message, Server};
 
 use crate::frames::{ACK, CANCEL, DATA, END_STREAM, GOAWAY, HEADERS, PING, RST_STREAM, Raw, SETTINGS, WINDOW_UPDATE};
 use crate::mounted::axum_server;
@@ -67,7 +66,7 @@ impl Gateway {
     fn connect(listening: Listening, config: Config) -> Self {
         let (paused, pauses) = channel();
         let (counted, counts) = channel();
-        let open = move |_: &wingbeat_transport::Request| {
+        let open = move |_: &wingbeat_transport::mount::Request| {
             Ok(Counter { count: 0, paused: paused.clone(), counted: counted.clone() })
         };
         let server = Server::new(config).handler("/ws", options(), open);
@@ -218,7 +217,7 @@ fn a_websocket_that_its_client_ends_with_messages_unread_gets_them_all_and_is_no
 struct LateReader(watch::Receiver<bool>);
 
 impl HttpMount for LateReader {
-    fn handle_request(&self, _: wingbeat_transport::Request, body: RequestBody) -> HttpAnswer {
+    fn handle_request(&self, _: wingbeat_transport::mount::Request, body: RequestBody) -> HttpAnswer {
         let mut gate = self.0.clone();
         Box::pin(async move {
             gate.changed().await.expect("the test runs");

@@ -5,7 +5,8 @@ use std::time::SystemTime;
 
 use http::StatusCode;
 use wingbeat_testkit::upgrade;
-use wingbeat_transport::{Context, Handler, Message, Request, Server, SocketOptions, refuse};
+use wingbeat_transport::mount::{Request, refuse};
+use wingbeat_transport::{Context, Handler, Message, Server, SocketOptions};
 
 use crate::frames::{DATA, HEADERS, Raw};
 use crate::support::{TestServer, config, options};

@@ -9,10 +9,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use wingbeat_testkit::frame::{BINARY, FIN, masked};
 use wingbeat_testkit::{PATIENCE, Peer, block_on, eventually};
-use wingbeat_transport::{
-    BodyError, Cause, DeflateConfig, HttpAnswer, HttpMount, MemoryLimits, Message, MessageKind, Request, RequestBody,
-    ResponseBody, Server, Upgrade, WebSocket, memory,
-};
+use wingbeat_transport::in_memory::{MemoryLimits, memory};
+use wingbeat_transport::mount::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, ResponseBody, Upgrade};
+use wingbeat_transport::{Cause, DeflateConfig, Message, MessageKind, Server, WebSocket};
 
 use crate::support::clock::poll_once;
 use crate::support::{Event, Events, TestServer, config, in_turn, options, probe, silent};

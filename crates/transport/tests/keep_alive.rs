@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use wingbeat_testkit::frame::{BINARY, FIN, masked};
 use wingbeat_testkit::{PATIENCE, Peer};
-use wingbeat_transport::{Cause, Context, KeepAlive, Message, Server, SocketOptions};
+use wingbeat_transport::options::KeepAlive;
+use wingbeat_transport::{Cause, Context, Message, Server, SocketOptions};
 use wingbeat_websocket::{CloseCode, MessageKind, Received};
 
 use crate::support::clock::{Clock, PRECISION, block_for};

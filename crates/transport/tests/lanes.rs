@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use wingbeat_testkit::frame::{BINARY, CONTINUATION, FIN, PING, TEXT, masked};
 use wingbeat_testkit::{Folder, Identity, PATIENCE, block_on, dial};
-use wingbeat_transport::{Cause, Config, Listener, Message, Network, Server, not_found};
+use wingbeat_transport::listen::{Listener, Network};
+use wingbeat_transport::{Cause, Config, Message, Server, not_found};
 use wingbeat_websocket::{CloseCode, Received};
 
 use crate::support::clock::PRECISION;

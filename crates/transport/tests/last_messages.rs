@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use wingbeat_testkit::frame::{CLOSE, FIN, PING, TEXT, close_payload, masked};
 use wingbeat_testkit::{block_on, eventually};
-use wingbeat_transport::{Cause, CloseCode, Drain, EncodedMessage, Message, RateLimit, SocketOptions, WebSocket};
+use wingbeat_transport::options::RateLimit;
+use wingbeat_transport::{Cause, CloseCode, Drain, EncodedMessage, Message, SocketOptions, WebSocket};
 use wingbeat_websocket::Received;
 
 use crate::support::clock::poll_once;

@@ -12,7 +12,9 @@ use tokio::net::TcpListener;
 use tokio::runtime::Builder;
 use tokio::sync::{mpsc, oneshot};
 use wingbeat_testkit::{Identity, PATIENCE, Peer, Program};
-use wingbeat_transport::{AxumSocket, Listener, Server, WebSocketUpgrade, WorkerId, Workers, raise_open_files_limit};
+use wingbeat_transport::listen::{Listener, raise_open_files_limit};
+use wingbeat_transport::workers::{WorkerId, Workers};
+use wingbeat_transport::{AxumSocket, Server, WebSocketUpgrade};
 use wingbeat_websocket::Received;
 
 use crate::support::wire::{open, tls_config};

@@ -14,10 +14,9 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 use wingbeat_testkit::frame::{FIN, TEXT, masked};
 use wingbeat_testkit::{eventually, upgrade};
-use wingbeat_transport::{
-    Context, Handler, HttpAnswer, HttpMount, Message, Redaction, Request, RequestBody, ResponseBody, Server,
-    SocketOptions, refuse,
-};
+use wingbeat_transport::mount::{HttpAnswer, HttpMount, Request, RequestBody, ResponseBody, refuse};
+use wingbeat_transport::observer::Redaction;
+use wingbeat_transport::{Context, Handler, Message, Server, SocketOptions};
 
 /// Everything that was logged in this process, one line for each event.
 static LOG: Mutex<Vec<(Level, String)>> = Mutex::new(Vec::new());
@@ -231,7 +230,7 @@ fn moments_are_logged_with_what_one_looks_for() {
 #[test]
 fn a_limit_is_logged_at_most_once_a_second() {
     start_log();
-    let limits = wingbeat_transport::Limits::DEFAULT.with_max_message_bytes(4);
+    let limits = wingbeat_transport::options::Limits::DEFAULT.with_max_message_bytes(4);
     let (server, _events) = support::probe_server(options().with_limits(limits), support::silent);
     let clock = server.clock();
     let exceed = || {

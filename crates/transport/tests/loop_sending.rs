@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use futures_util::{SinkExt, StreamExt};
 use wingbeat_testkit::upgrade;
-use wingbeat_transport::{CloseCode, MemoryLimits, Message, MessageKind, OwnedMessage, SendError, Server, WebSocket};
+use wingbeat_transport::in_memory::MemoryLimits;
+use wingbeat_transport::{CloseCode, Message, MessageKind, OwnedMessage, SendError, Server, WebSocket};
 use wingbeat_websocket::handshake::{HeadLimits, parse_head};
 
 use crate::duplex::block;

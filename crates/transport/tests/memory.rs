@@ -6,9 +6,11 @@ use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use wingbeat_testkit::{PATIENCE, block_on};
+use wingbeat_transport::in_memory::{MemoryClient, MemoryLimits, memory};
+use wingbeat_transport::mount::Upgrade;
+use wingbeat_transport::workers::OpenError;
 use wingbeat_transport::{
-    Cause, CloseCode, Closed, Config, Context, Handler, MemoryClient, MemoryLimits, Message, OpenError, OwnedMessage,
-    Running, Server, SocketOptions, Upgrade, memory,
+    Cause, CloseCode, Closed, Config, Context, Handler, Message, OwnedMessage, Running, Server, SocketOptions,
 };
 
 use crate::support::{TestServer, config, options};

@@ -20,9 +20,10 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use wingbeat_testkit::frame::{BINARY, FIN, TEXT, masked};
 use wingbeat_testkit::{Background, PATIENCE, Peer, block_on, eventually, upgrade};
-use wingbeat_transport::{
-    Cause, CheckOrigin, Config, Context, Handler, Message, Mounted, Request, Server, SocketOptions,
-};
+use wingbeat_transport::mount::Request;
+use wingbeat_transport::options::CheckOrigin;
+use wingbeat_transport::service::Mounted;
+use wingbeat_transport::{Cause, Config, Context, Handler, Message, Server, SocketOptions};
 use wingbeat_websocket::CloseCode;
 
 use crate::support::{self, Event, TestServer, echo, options, probe};

@@ -9,10 +9,11 @@ use std::time::{Duration, Instant};
 
 use wingbeat_testkit::frame::{BINARY, CLOSE, CONTINUATION, FIN, PING, PONG, TEXT, close_payload, masked};
 use wingbeat_testkit::{PATIENCE, Peer, dial, eventually, upgrade};
-use wingbeat_transport::{
-    Answer, Cause, Closed, Compression, ConnectionId, Context, DeflateConfig, Direction, EncodedMessage, Exchange,
-    Frame, Handler, Message, Mount, Observer, Redaction, Request, Server, Upgrade,
-};
+use wingbeat_transport::mount::{Answer, Mount, Request, Upgrade};
+use wingbeat_transport::observer::{Direction, Exchange, Frame, Observer, Redaction};
+use wingbeat_transport::options::Compression;
+use wingbeat_transport::workers::ConnectionId;
+use wingbeat_transport::{Cause, Closed, Context, DeflateConfig, EncodedMessage, Handler, Message, Server};
 use wingbeat_websocket::deflate::DeflatePool;
 use wingbeat_websocket::handshake::UpgradeRequest;
 use wingbeat_websocket::{Connection, Limits, Opcode, ProtocolError, Received, Role};

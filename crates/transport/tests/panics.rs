@@ -6,9 +6,8 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 
 use wingbeat_testkit::frame::{CLOSE, FIN, TEXT, masked};
 use wingbeat_testkit::{PATIENCE, eventually};
-use wingbeat_transport::{
-    Cause, Closed, ConnectionHandle, Context, EncodedMessage, Handler, Info, Message, Server, Turn,
-};
+use wingbeat_transport::workers::Turn;
+use wingbeat_transport::{Cause, Closed, ConnectionHandle, Context, EncodedMessage, Handler, Info, Message, Server};
 use wingbeat_websocket::CloseCode;
 
 use crate::support::{TestServer, config, options};

@@ -5,9 +5,11 @@
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 use wingbeat_testkit::{PATIENCE, Peer, eventually};
+use wingbeat_transport::options::{DeflateParams, Shedding, WhenFull, WhenShed};
+use wingbeat_transport::workers::{ConnectionId, Turn};
 use wingbeat_transport::{
-    Cause, ConnectionHandle, ConnectionId, Context, DeflateConfig, DeflateParams, EncodedMessage, Handler, Info,
-    Message, SendError, Server, Shedding, SocketOptions, Turn, WhenFull, WhenShed,
+    Cause, ConnectionHandle, Context, DeflateConfig, EncodedMessage, Handler, Info, Message, SendError, Server,
+    SocketOptions,
 };
 use wingbeat_websocket::{CloseCode, Received};
 

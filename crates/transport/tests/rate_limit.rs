@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use wingbeat_testkit::PATIENCE;
 use wingbeat_testkit::frame::{BINARY, FIN, PING, TEXT, masked};
-use wingbeat_transport::{
-    Cause, ConnectionHandle, Context, Handler, Info, Message, RateLimit, RateLimitAction, Server,
-};
+use wingbeat_transport::options::{RateLimit, RateLimitAction};
+use wingbeat_transport::{Cause, ConnectionHandle, Context, Handler, Info, Message, Server};
 use wingbeat_websocket::{CloseCode, Received};
 
 use crate::support::{self, TestServer, config, echo, options, probe, probe_server, silent};

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use wingbeat_testkit::frame::{CLOSE, FIN, TEXT, close_payload, masked};
 use wingbeat_testkit::{Peer, Response, eventually, upgrade};
-use wingbeat_transport::{CheckOrigin, Http2Config, Server, SocketOptions};
+use wingbeat_transport::options::CheckOrigin;
+use wingbeat_transport::service::Http2Config;
+use wingbeat_transport::{Server, SocketOptions};
 
 use crate::support::{PROMPTLY, TestServer, config, echo, echo_server, options, probe};
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 
 use wingbeat_testkit::{PATIENCE, Peer, eventually};
-use wingbeat_transport::{
-    Cause, Compression, Context, DeflateBudget, DeflateConfig, EncodedMessage, Message, SocketOptions, Turn,
-};
+use wingbeat_transport::options::{Compression, DeflateBudget};
+use wingbeat_transport::workers::Turn;
+use wingbeat_transport::{Cause, Context, DeflateConfig, EncodedMessage, Message, SocketOptions};
 use wingbeat_websocket::deflate::DeflateParams;
 use wingbeat_websocket::{CloseCode, Limits};
 

@@ -11,9 +11,9 @@ use h2::{RecvStream, SendStream};
 use http::{Method, Request, StatusCode, Version};
 use wingbeat_testkit::frame::{BINARY, CLOSE, FIN, TEXT, close_payload, masked};
 use wingbeat_testkit::{PATIENCE, block_on, eventually};
-use wingbeat_transport::{
-    Cause, CheckOrigin, Config, ConnectionHandle, Context, DeflateConfig, Handler, Http2Config, Info, Message, Server,
-};
+use wingbeat_transport::options::CheckOrigin;
+use wingbeat_transport::service::Http2Config;
+use wingbeat_transport::{Cause, Config, ConnectionHandle, Context, DeflateConfig, Handler, Info, Message, Server};
 use wingbeat_websocket::deflate::{Compression, DeflateParams, DeflatePool};
 use wingbeat_websocket::handshake::{Answer, ClientConnect, ClientOptions, WebSocketUri};
 use wingbeat_websocket::{CloseCode, CloseFrame, Connection, Limits, Received, Role};
@@ -277,7 +277,7 @@ fn ws_x5_compression_as_over_http_1() {
 
 #[test]
 fn ws_x6_the_answer_is_200_or_whatever_the_mount_says() {
-    let refuse = |_: &wingbeat_transport::Request| {
+    let refuse = |_: &wingbeat_transport::mount::Request| {
         let no = http::Response::builder().status(418).header("x-why", "teapot").body(Bytes::from_static(b"no"));
         Err::<Pausing, _>(no.expect("a response"))
     };
@@ -480,7 +480,7 @@ impl Handler for Pausing {
 
 fn pausing_server(config: Config) -> (TestServer, std::sync::mpsc::Receiver<ConnectionHandle>) {
     let (paused, pauses) = std::sync::mpsc::channel();
-    let open = move |_: &wingbeat_transport::Request| Ok(Pausing { paused: paused.clone() });
+    let open = move |_: &wingbeat_transport::mount::Request| Ok(Pausing { paused: paused.clone() });
     (TestServer::start(Server::new(config).handler("/ws", options(), open)), pauses)
 }
 

@@ -1,7 +1,7 @@
 //! What the server and the clients mask. A name may be added to these tables, but never removed.
 
 use http::{HeaderMap, HeaderName, HeaderValue};
-use wingbeat_transport::Redaction;
+use wingbeat_transport::observer::Redaction;
 use wingbeat_websocket::hooks::redact;
 
 const MASK: &str = "***";

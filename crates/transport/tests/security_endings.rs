@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use wingbeat_testkit::frame::{CLOSE, FIN, TEXT, close_payload, masked};
 use wingbeat_testkit::{Identity, PATIENCE, Peer, dial, eventually, upgrade};
-use wingbeat_transport::{
-    Answer, Cause, Closed, ConnectionHandle, Context, EncodedMessage, Handler, Http2Config, Info, Listener, Message,
-    Mount, Request, Server,
-};
+use wingbeat_transport::listen::Listener;
+use wingbeat_transport::mount::{Answer, Mount, Request};
+use wingbeat_transport::service::Http2Config;
+use wingbeat_transport::{Cause, Closed, ConnectionHandle, Context, EncodedMessage, Handler, Info, Message, Server};
 use wingbeat_websocket::CloseCode;
 
 use crate::support::wire;

@@ -5,7 +5,8 @@ use std::io::Read;
 
 use wingbeat_testkit::frame::{FIN, TEXT, masked};
 use wingbeat_testkit::upgrade;
-use wingbeat_transport::{CheckOrigin, OriginPattern, Server, SocketOptions};
+use wingbeat_transport::options::{CheckOrigin, OriginPattern};
+use wingbeat_transport::{Server, SocketOptions};
 
 use crate::support::{self, TestServer, config, echo, echo_server, options, probe};
 

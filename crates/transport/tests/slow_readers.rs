@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use wingbeat_testkit::frame::{BINARY, CLOSE, FIN, PING, TEXT, close_payload, masked};
 use wingbeat_testkit::{Identity, PATIENCE, block_on};
-use wingbeat_transport::{
-    Cause, Config, Context, Drain, KeepAlive, Listener, Message, Server, SocketOptions, WebSocket,
-};
+use wingbeat_transport::listen::Listener;
+use wingbeat_transport::options::KeepAlive;
+use wingbeat_transport::{Cause, Config, Context, Drain, Message, Server, SocketOptions, WebSocket};
 use wingbeat_websocket::{CloseCode, Received};
 
 use crate::frames::{DATA, END_STREAM, HEADERS, Raw, WINDOW_UPDATE};

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use wingbeat_testkit::frame::{BINARY, CLOSE, CONTINUATION, FIN, PING, TEXT, close_payload, masked};
 use wingbeat_testkit::{PATIENCE, block_on, dial, eventually, upgrade};
-use wingbeat_transport::{Context, Handler, Info, Message, Request, Server, Stats};
+use wingbeat_transport::mount::Request;
+use wingbeat_transport::observer::Stats;
+use wingbeat_transport::{Context, Handler, Info, Message, Server};
 
 use crate::support::clock::block_for;
 use crate::support::{TestServer, config, echo, in_turn, options, probe};

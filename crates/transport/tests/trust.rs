@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use wingbeat_testkit::frame::{TEXT, masked};
 use wingbeat_testkit::{Folder, Identity, PATIENCE, Peer, dial, eventually, upgrade};
-use wingbeat_transport::{
-    Cause, CheckOrigin, Config, Context, ForwardedFields, Handler, Listener, Message, Network, Request, Server,
-    TlsConfig,
-};
+use wingbeat_transport::listen::{ForwardedFields, Listener, Network, TlsConfig};
+use wingbeat_transport::mount::Request;
+use wingbeat_transport::options::CheckOrigin;
+use wingbeat_transport::{Cause, Config, Context, Handler, Message, Server};
 use wingbeat_websocket::CloseCode;
 
 use crate::support::clock::PRECISION;

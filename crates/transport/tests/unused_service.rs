@@ -14,7 +14,9 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use wingbeat_testkit::{PATIENCE, Peer, block_on, eventually};
-use wingbeat_transport::{Drain, Message, Mounted, Running, Server, WebSocket, WebSocketUpgrade, Workers, not_found};
+use wingbeat_transport::service::Mounted;
+use wingbeat_transport::workers::Workers;
+use wingbeat_transport::{Drain, Message, Running, Server, WebSocket, WebSocketUpgrade, not_found};
 
 use crate::support::{config, options};
 

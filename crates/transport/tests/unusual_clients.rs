@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use wingbeat_testkit::upgrade;
-use wingbeat_transport::CheckOrigin;
+use wingbeat_transport::options::CheckOrigin;
 use wingbeat_websocket::MessageKind;
 
 use crate::frames::{DATA, HEADERS, PING, Raw, SETTINGS, WINDOW_UPDATE};

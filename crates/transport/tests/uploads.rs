@@ -5,7 +5,9 @@ use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
 use wingbeat_testkit::PATIENCE;
-use wingbeat_transport::{Context, Handler, MemoryClient, MemoryLimits, Message, Server, Upgrade, memory};
+use wingbeat_transport::in_memory::{MemoryClient, MemoryLimits, memory};
+use wingbeat_transport::mount::Upgrade;
+use wingbeat_transport::{Context, Handler, Message, Server};
 
 use crate::support::clock::block_for;
 use crate::support::{TestServer, config, options};

@@ -315,7 +315,7 @@ fn a_busy_worker_does_not_make_a_loop_lose_its_wakening() {
     let (standing, stands) = channel();
     let workers = server.workers().clone();
     let worker = socket.handle().id().worker();
-    let job = move |_: &mut wingbeat_transport::Turn| {
+    let job = move |_: &mut wingbeat_transport::workers::Turn| {
         let _ = standing.send(());
         let _ = held.recv();
     };

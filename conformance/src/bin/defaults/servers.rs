@@ -13,7 +13,8 @@ use wingbeat_channels::{
 };
 use wingbeat_nats::Nats;
 use wingbeat_rooms::{Member, Membership, Room, RoomContext, RoomError, RoomOptions, WithRoom};
-use wingbeat_transport::{self as transport, EncodedMessage, Handler, Listener, Message, SocketOptions, TlsConfig};
+use wingbeat_transport::listen::{Listener, TlsConfig};
+use wingbeat_transport::{self as transport, EncodedMessage, Handler, Message, SocketOptions};
 
 use crate::Failure;
 use crate::plan::{Order, Receipt, Report, Series, json};

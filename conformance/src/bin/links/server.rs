@@ -8,9 +8,8 @@ use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, Joined, Outcome, Params, Payload, Reason, Refusal, Routes, Socket,
     Topic,
 };
-use wingbeat_transport::{
-    self as transport, Closed, EncodedMessage, Handler, Listener, Message, SocketOptions, TlsConfig, WebSocket,
-};
+use wingbeat_transport::listen::{Listener, TlsConfig};
+use wingbeat_transport::{self as transport, Closed, EncodedMessage, Handler, Message, SocketOptions, WebSocket};
 
 use crate::feed::{Feed, Pace};
 use crate::{Failure, exit, print};

@@ -10,9 +10,10 @@ use wingbeat_client::connection::{Connection, ConnectionOptions, Protocols, Retr
 use wingbeat_client::{CloseCode, ConnectOptions, WebSocketEnd};
 use wingbeat_testkit::Identity;
 use wingbeat_testkit::link::{BUFFER_BYTES, Condition, Link};
-use wingbeat_transport::{
-    Accept, Closed, Config, Drain, Listener, Running, Server, SocketOptions, TlsConfig, Turn, WebSocket, not_found,
-};
+use wingbeat_transport::listen::{Listener, TlsConfig};
+use wingbeat_transport::mount::Accept;
+use wingbeat_transport::workers::Turn;
+use wingbeat_transport::{Closed, Config, Drain, Running, Server, SocketOptions, WebSocket, not_found};
 
 use super::application::{Application, Record, Script};
 use super::seconds;

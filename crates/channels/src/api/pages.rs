@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::json;
 use wingbeat_phoenix::{Topic, shorten};
-use wingbeat_transport::timeout;
+use wingbeat_transport::workers::timeout;
 
 use super::failure::ApiFailure;
 use super::query::ApiQuery;

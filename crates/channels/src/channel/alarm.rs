@@ -8,7 +8,8 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::task::AbortHandle;
-use wingbeat_transport::{ConnectionHandle, timeout};
+use wingbeat_transport::ConnectionHandle;
+use wingbeat_transport::workers::timeout;
 
 use super::command::ChannelCommand;
 use super::expiry::ChannelExpiry;

@@ -10,7 +10,8 @@ use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use tokio::sync::oneshot;
 use wingbeat_phoenix::{EncodeError, IntoPayload, Payload, PayloadError};
-use wingbeat_transport::{ConnectionHandle, timeout};
+use wingbeat_transport::ConnectionHandle;
+use wingbeat_transport::workers::timeout;
 
 use super::command::ChannelCommand;
 use super::question::{AskError, Question};

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 use wingbeat_base::ExpiryTime;
 use wingbeat_base::alarms::{AlarmTime, Alarms};
-use wingbeat_transport::{self as transport, ConnectionId};
+use wingbeat_transport as transport;
+use wingbeat_transport::workers::ConnectionId;
 
 use super::command::ChannelCommand;
 use crate::worker::post;

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::Topic;
 use wingbeat_phoenix::hooks::PayloadCheck;
-use wingbeat_transport::TaskGuard;
+use wingbeat_transport::workers::TaskGuard;
 
 use super::actor::{Activation, CallbackEnd};
 use super::last_work::{LastWork, QueuedWork};

@@ -27,7 +27,8 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tracing::{Instrument as _, Span};
 use wingbeat_phoenix::Topic;
-use wingbeat_transport::{ConnectionHandle, timeout};
+use wingbeat_transport::ConnectionHandle;
+use wingbeat_transport::workers::timeout;
 
 use super::actor::{Activation, CallbackEnd};
 use super::command::ChannelCommand;

@@ -14,7 +14,7 @@ use std::sync::mpsc::{SendError, sync_channel};
 use std::thread::{Builder, JoinHandle};
 
 use tokio::sync::oneshot;
-use wingbeat_transport::Workers;
+use wingbeat_transport::workers::Workers;
 
 use super::adapter::BoxFuture;
 use crate::worker::post;

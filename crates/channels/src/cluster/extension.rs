@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::sync::Arc;
 
-use wingbeat_transport::Workers;
+use wingbeat_transport::workers::Workers;
 
 use super::adapter::Adapter;
 use super::inbox::Inbox;

@@ -84,14 +84,14 @@ impl Config {
     ///
     /// ```no_run
     /// # use wingbeat_channels::*;
-    /// use wingbeat_transport::{Listener, TlsConfig};
+    /// use wingbeat_transport::listen::{Listener, TlsConfig};
     ///
     /// let tls = TlsConfig::from_pem_files("chain.pem", "key.pem")?;
     /// let config = Config::new().with_listener(Listener::tcp("0.0.0.0:443".parse()?).with_tls(tls));
     /// # Ok::<_, Box<dyn std::error::Error>>(())
     /// ```
     #[must_use]
-    pub fn with_listener(mut self, listener: transport::Listener) -> Self {
+    pub fn with_listener(mut self, listener: transport::listen::Listener) -> Self {
         self.transport = self.transport.with_listener(listener);
         self
     }

@@ -9,7 +9,7 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 
 use wingbeat_phoenix::{Topic, events};
-use wingbeat_transport::{ConnectionId, Turn};
+use wingbeat_transport::workers::{ConnectionId, Turn};
 use wingbeat_websocket::CloseCode;
 
 use super::broadcast::Broadcast;

@@ -12,7 +12,8 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use wingbeat_base::error_throttled;
 use wingbeat_phoenix::{IntoPayload, Outgoing, Payload, RefBuf};
-use wingbeat_transport::{EncodedMessage, Shedding};
+use wingbeat_transport::EncodedMessage;
+use wingbeat_transport::options::Shedding;
 
 use super::broadcast::Broadcast;
 use super::when_slow::SlowPolicy;

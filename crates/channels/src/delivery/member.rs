@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use wingbeat_transport::ConnectionId;
+use wingbeat_transport::workers::ConnectionId;
 
 use crate::serializers::SerializerId;
 

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
 use wingbeat_phoenix::Topic;
-use wingbeat_transport::ConnectionId;
+use wingbeat_transport::workers::ConnectionId;
 
 use super::interests::{Interest, KeptInterests, shrink};
 use super::member::{DeliveryLane, Member, MemberId};
@@ -293,9 +293,10 @@ pub(crate) mod tests {
     use proptest::prelude::*;
     use std::sync::{Arc, mpsc};
     use wingbeat_phoenix::{Serializer, V1Json, V2Json};
-    use wingbeat_transport::{
-        Config, ConnectionId, Context, Handler, MemoryLimits, Message, Server, SocketOptions, Upgrade, memory,
-    };
+    use wingbeat_transport::in_memory::{MemoryLimits, memory};
+    use wingbeat_transport::mount::Upgrade;
+    use wingbeat_transport::workers::ConnectionId;
+    use wingbeat_transport::{Config, Context, Handler, Message, Server, SocketOptions};
 
     /// Reports the id of its connection.
     struct IdReporter(mpsc::Sender<ConnectionId>);

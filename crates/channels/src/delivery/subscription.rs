@@ -11,8 +11,8 @@ use std::task::{Context, Poll, Waker};
 
 use parking_lot::{Mutex, RwLock};
 use wingbeat_phoenix::Topic;
-use wingbeat_transport::Workers;
 use wingbeat_transport::hooks::note_endless_wait;
+use wingbeat_transport::workers::Workers;
 
 use super::broadcast::{Broadcast, SubscriberId};
 use super::broker_subscription::TopicBroker;
@@ -34,7 +34,7 @@ pub(crate) type Metadata = Box<dyn Any + Send + Sync>;
 ///
 /// A subscription never ends, so a task gets the broadcasts of a drain, too. But if the body of an HTTP response waits
 /// for a subscription, Wingbeat's server ends that response once a drain has closed the connections. In another server,
-/// end it yourself at [`Workers::closed`](wingbeat_transport::Workers::closed). Do the same if a task passes the
+/// end it yourself at [`Workers::closed`](wingbeat_transport::workers::Workers::closed). Do the same if a task passes the
 /// broadcasts to the body through a queue, or the response holds up the drain.
 pub struct Subscription {
     subscribers: Arc<Subscribers>,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
-use wingbeat_transport::ConnectionId;
+use wingbeat_transport::workers::ConnectionId;
 
 use super::member::{DeliveryLane, Member, MemberId};
 use crate::serializers::{MAX_SERIALIZERS, SerializerSet};

@@ -14,7 +14,8 @@ use http::header::{
     IF_NONE_MATCH, VARY,
 };
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
-use wingbeat_transport::{Answer, Mount, Request, Server};
+use wingbeat_transport::Server;
+use wingbeat_transport::mount::{Answer, Mount, Request};
 
 /// The browser client, which `cargo xtask client-types` bundles from the folder `js`.
 pub const BUNDLE: &str = include_str!("generated/wingbeat.js");

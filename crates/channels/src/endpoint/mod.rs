@@ -16,12 +16,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use wingbeat_base::random_bytes;
 use wingbeat_phoenix::TopicPattern;
-#[cfg(feature = "testing")]
-use wingbeat_transport::LocalWorker;
 pub use wingbeat_transport::Running;
-use wingbeat_transport::{
-    Accept, Drain, HttpService, ListenAddress, Listener, Mounted, Request, Server, SocketOptions,
-};
+use wingbeat_transport::listen::{ListenAddress, Listener};
+use wingbeat_transport::mount::{Accept, Request};
+use wingbeat_transport::service::{HttpService, Mounted};
+#[cfg(feature = "testing")]
+use wingbeat_transport::workers::LocalWorker;
+use wingbeat_transport::{Drain, Server, SocketOptions};
 
 use crate::api::{self, ApiOptions};
 use crate::cluster::{Adapter, Extension};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::{oneshot, watch};
 use tokio::time::sleep;
-use wingbeat_transport::{ConnectionId, WorkerId, Workers};
+use wingbeat_transport::workers::{ConnectionId, WorkerId, Workers};
 
 use super::EndpointHandle;
 use super::listing::SocketLister;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use wingbeat_phoenix::Topic;
-use wingbeat_transport::{ConnectionId, Turn, Workers};
+use wingbeat_transport::workers::{ConnectionId, Turn, Workers};
 
 use crate::worker::post;
 

@@ -16,7 +16,7 @@ use ready_checks::ReadyChecks;
 use tasks::EarlyTasks;
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 use wingbeat_transport::hooks::ServerMemory;
-use wingbeat_transport::{ConnectionId, Workers};
+use wingbeat_transport::workers::{ConnectionId, Workers};
 
 use crate::delivery::{Broadcast, SubscriberId, Subscription};
 use crate::history::now;

@@ -4,7 +4,7 @@ use std::fmt;
 
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use wingbeat_transport::Workers;
+use wingbeat_transport::workers::Workers;
 
 use crate::cluster::BoxFuture;
 use crate::pubsub::PubSub;

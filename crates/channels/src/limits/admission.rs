@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use tracing::Value;
 use wingbeat_base::LogThrottles;
 use wingbeat_phoenix::shorten;
-use wingbeat_transport::Request;
+use wingbeat_transport::mount::Request;
 
 use super::connects::AddressLimiter;
 use super::ids::IdLimiter;

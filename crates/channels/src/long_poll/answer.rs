@@ -8,8 +8,8 @@ use bytes::Bytes;
 use http::StatusCode;
 use http::header::{ACCESS_CONTROL_EXPOSE_HEADERS, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
 use serde::{Serialize, Serializer};
-use wingbeat_transport::ResponseBody;
 use wingbeat_transport::hooks::ServerMemory;
+use wingbeat_transport::mount::ResponseBody;
 
 use super::encoder::{MessageEncoder, PIECE_BYTES};
 use super::session::PollSession;

@@ -29,7 +29,7 @@ use http_body::Body as _;
 use tokio::time::Instant;
 use tracing::{Instrument as _, Span};
 use wingbeat_transport::hooks::note_limit;
-use wingbeat_transport::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, refuse};
+use wingbeat_transport::mount::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, refuse};
 
 use self::answer::{PollResponse, PollStatus};
 use self::batch::FrameError;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use wingbeat_transport::{CheckOrigin, SocketOptions};
+use wingbeat_transport::SocketOptions;
+use wingbeat_transport::options::CheckOrigin;
 
 /// The lowest speed, in bytes per second, at which a client can download a large response without its session timing
 /// out.

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::Response;
-use wingbeat_transport::{Accept, CheckOrigin, Request, SocketOptions};
+use wingbeat_transport::SocketOptions;
+use wingbeat_transport::mount::{Accept, Request};
+use wingbeat_transport::options::CheckOrigin;
 
 use super::options::LongPollOptions;
 use crate::over_http::{AcceptedHandler, OpenFuture, Opener};

@@ -19,7 +19,9 @@ use parking_lot::Mutex;
 use tokio::sync::MutexGuard as AsyncMutexGuard;
 use wingbeat_phoenix::Serializer;
 use wingbeat_transport::hooks::SharedMessage;
-use wingbeat_transport::{MemoryClient, Message, SendError, timeout};
+use wingbeat_transport::in_memory::MemoryClient;
+use wingbeat_transport::workers::timeout;
+use wingbeat_transport::{Message, SendError};
 
 use super::answer::PollStatus;
 use super::intake::Intake;
@@ -279,7 +281,8 @@ impl PollSession {
 mod tests {
     use tokio::io::AsyncWriteExt as _;
     use tokio::time::Instant;
-    use wingbeat_transport::{EncodedMessage, MemoryLimits, MemoryStream, memory};
+    use wingbeat_transport::EncodedMessage;
+    use wingbeat_transport::in_memory::{MemoryLimits, MemoryStream, memory};
 
     use super::super::batch::PostedFrame;
     use super::super::posts::PostId;

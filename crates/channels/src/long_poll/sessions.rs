@@ -10,7 +10,9 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 use wingbeat_base::random_bytes;
 use wingbeat_transport::hooks::note_limit;
-use wingbeat_transport::{MemoryLimits, OpenError, Request, Upgrade, memory};
+use wingbeat_transport::in_memory::{MemoryLimits, memory};
+use wingbeat_transport::mount::{Request, Upgrade};
+use wingbeat_transport::workers::OpenError;
 
 use super::handler::{PolledSocket, SessionHandler};
 use super::session::{ClientName, PollSession};

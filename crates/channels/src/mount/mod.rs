@@ -18,7 +18,8 @@ use http::request::Parts;
 use http::{Method, StatusCode, Version as HttpVersion};
 use wingbeat_base::LogThrottle;
 use wingbeat_phoenix::{Serializer, TopicPattern, Version};
-use wingbeat_transport::{Answer, Handler, Handshake, Mount, Request, SocketOptions, Upgrade};
+use wingbeat_transport::mount::{Answer, Handshake, Mount, Request, Upgrade};
+use wingbeat_transport::{Handler, SocketOptions};
 
 use crate::callback::{catch, poll_once};
 use crate::error::Error;

@@ -6,7 +6,9 @@ use bytes::Bytes;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, Response, StatusCode};
 use wingbeat_phoenix::{Payload, Serializer};
-use wingbeat_transport::{CheckOrigin, Request, SocketOptions};
+use wingbeat_transport::SocketOptions;
+use wingbeat_transport::mount::Request;
+use wingbeat_transport::options::CheckOrigin;
 
 use super::subprotocols::take_header_token;
 use super::{SocketMount, empty, plain_response};

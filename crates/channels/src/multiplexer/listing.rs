@@ -4,7 +4,8 @@
 use std::any::type_name;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use wingbeat_transport::{self as transport, ConnectionId, Turn};
+use wingbeat_transport as transport;
+use wingbeat_transport::workers::{ConnectionId, Turn};
 
 use super::open_socket::{OpenSocket, SocketState};
 use super::slots::{SlotStage, TaskActivity, TopicSlot};

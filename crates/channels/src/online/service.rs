@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use wingbeat_base::random_u64;
-use wingbeat_transport::Workers;
 use wingbeat_transport::hooks::ServerMemory;
+use wingbeat_transport::workers::Workers;
 
 use super::Reporter;
 use super::driver::{ListRequest, OnlineDriver};

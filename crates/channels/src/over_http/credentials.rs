@@ -7,7 +7,8 @@ use http::header::{ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_ORIGIN
 use http::{HeaderValue, Method};
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::shorten;
-use wingbeat_transport::{CheckOrigin, Request};
+use wingbeat_transport::mount::Request;
+use wingbeat_transport::options::CheckOrigin;
 
 use super::cors::Response;
 

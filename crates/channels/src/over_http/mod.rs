@@ -11,7 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Response, StatusCode};
 use wingbeat_transport::hooks::refuse_for_now;
-use wingbeat_transport::{OpenError, Request, WorkerId, refuse, timeout};
+use wingbeat_transport::mount::{Request, refuse};
+use wingbeat_transport::workers::{OpenError, WorkerId, timeout};
 
 pub(crate) use self::opener::{AcceptedHandler, OpenFuture, Opener, SocketHooks};
 use crate::params::Params;

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::Response;
 use wingbeat_phoenix::Serializer;
-use wingbeat_transport::{CheckOrigin, Context, Handler, Request, SocketOptions};
+use wingbeat_transport::mount::Request;
+use wingbeat_transport::options::CheckOrigin;
+use wingbeat_transport::{Context, Handler, SocketOptions};
 
 use crate::params::Params;
 

@@ -16,7 +16,7 @@ use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{IntoPayload, Topic};
-use wingbeat_transport::Workers;
+use wingbeat_transport::workers::Workers;
 
 use super::options::{FetchFor, PresenceMode, PresenceRule};
 use super::presences::{PresenceCount, PresenceDiff};

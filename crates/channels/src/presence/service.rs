@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use wingbeat_phoenix::{IntoPayload, Payload, Topic};
 use wingbeat_transport::hooks::OwnTask;
-use wingbeat_transport::{TaskGuard, Turn, WorkerId};
+use wingbeat_transport::workers::{TaskGuard, Turn, WorkerId};
 
 use super::clock::Replica;
 use super::delta::PresenceKey;

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use wingbeat_base::random_bytes;
 use wingbeat_phoenix::{Topic, TopicPattern, events};
+use wingbeat_transport::SendError;
 use wingbeat_transport::hooks::{Newcomer, ServerMemory};
-use wingbeat_transport::{SendError, Workers};
+use wingbeat_transport::workers::Workers;
 
 use crate::cluster::{Cluster, Destination, SharedLogDriver, background};
 use crate::delivery::{Broadcast, SubscriberId};

@@ -25,8 +25,9 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use wingbeat_base::random_u64;
 use wingbeat_phoenix::{Topic, TopicPattern};
+use wingbeat_transport::SendError;
 use wingbeat_transport::hooks::ServerMemory;
-use wingbeat_transport::{SendError, WorkerId, Workers};
+use wingbeat_transport::workers::{WorkerId, Workers};
 
 pub(crate) use self::batch::{BatchAttempt, BatchError};
 use self::early::EarlyBroadcasts;

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
-use wingbeat_transport::{WorkerId, Workers};
+use wingbeat_transport::workers::{WorkerId, Workers};
 
 use super::PubSub;
 use crate::refusal::Refusal;

@@ -4,7 +4,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use wingbeat_transport::Workers;
+use wingbeat_transport::workers::Workers;
 
 use super::PubSub;
 use crate::worker::post;

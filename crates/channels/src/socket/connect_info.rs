@@ -9,7 +9,7 @@ use std::sync::Arc;
 use http::header::{AUTHORIZATION, HOST, USER_AGENT};
 use http::request::Parts;
 use http::uri::{Authority, Scheme};
-use wingbeat_transport::PathParams;
+use wingbeat_transport::mount::PathParams;
 
 use super::login_time::LoginTime;
 use super::session::CookieSession;

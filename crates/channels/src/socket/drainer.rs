@@ -5,7 +5,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tracing::Level;
-use wingbeat_transport::{CloseCode, Drain, DrainRound};
+use wingbeat_transport::options::DrainRound;
+use wingbeat_transport::{CloseCode, Drain};
 
 use crate::telemetry::{Telemetry, enabled, log_at};
 
@@ -63,7 +64,7 @@ impl DrainOptions {
 /// The default closes 100 connections about every 100 ms, or up to 500 if that lets it finish within 5 s. It closes
 /// still more if it would otherwise take more than half of the drain's time, or more than 15 s.
 ///
-/// The trait [`wingbeat_transport::Drainer`] does the same job for a mount of the plain WebSocket server, while this
+/// The trait [`wingbeat_transport::options::Drainer`] does the same job for a mount of the plain WebSocket server, while this
 /// struct is a ready-made setting for a mount of channels.
 #[derive(Clone)]
 pub struct Drainer {
@@ -95,7 +96,7 @@ impl Drainer {
         socket: &'static str,
         log: Option<Level>,
         telemetry: &Arc<Telemetry>,
-    ) -> Arc<dyn wingbeat_transport::Drainer> {
+    ) -> Arc<dyn wingbeat_transport::options::Drainer> {
         let drainer = self.clone();
         let telemetry = telemetry.clone();
         Arc::new(MountDrainer { drainer, socket, log, planned_log: OnceLock::new(), telemetry })
@@ -126,7 +127,7 @@ struct MountDrainer {
     telemetry: Arc<Telemetry>,
 }
 
-impl wingbeat_transport::Drainer for MountDrainer {
+impl wingbeat_transport::options::Drainer for MountDrainer {
     fn plan(&self, _: &Drain) -> Option<Drain> {
         let DrainOptions { batch_size, batch_interval, shutdown, log } = (self.drainer.plan)()?;
         self.planned_log.get_or_init(|| log);

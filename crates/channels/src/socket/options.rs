@@ -7,7 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use tracing::Level;
 use wingbeat_phoenix::{Serializer, V1Json, V2Json};
-use wingbeat_transport::{self as transport, CheckOrigin, DeflateConfig};
+use wingbeat_transport::options::CheckOrigin;
+use wingbeat_transport::{self as transport, DeflateConfig};
 use wingbeat_websocket::{CloseCode, Limits};
 
 use super::connect_info::MountValues;

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use wingbeat_phoenix::{Payload, from_json};
-use wingbeat_transport::ResponseBody;
+use wingbeat_transport::mount::ResponseBody;
 
 use super::block;
 use super::event_id::EventId;

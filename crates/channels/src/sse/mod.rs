@@ -21,8 +21,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use tracing::Instrument as _;
+use wingbeat_transport::SocketOptions;
 use wingbeat_transport::hooks::ResponseSocketId;
-use wingbeat_transport::{HttpAnswer, HttpMount, Request, RequestBody, SocketOptions};
+use wingbeat_transport::mount::{HttpAnswer, HttpMount, Request, RequestBody};
 
 use self::answer::StreamRefusal;
 use self::query::SseQuery;

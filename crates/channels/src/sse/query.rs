@@ -3,7 +3,7 @@
 use http::HeaderValue;
 use serde_json::json;
 use wingbeat_phoenix::{events, shorten};
-use wingbeat_transport::Request;
+use wingbeat_transport::mount::Request;
 
 use super::event_id::EventId;
 use crate::params::{Params, ParamsError};

@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::time::{Instant, Sleep};
-use wingbeat_transport::{
-    CloseCode, MemoryClient, MemoryLimits, Message, OpenError, OwnedMessage, Request, ResponseBody, Upgrade, WorkerId,
-    memory,
-};
+use wingbeat_transport::in_memory::{MemoryClient, MemoryLimits, memory};
+use wingbeat_transport::mount::{Request, ResponseBody, Upgrade};
+use wingbeat_transport::workers::{OpenError, WorkerId};
+use wingbeat_transport::{CloseCode, Message, OwnedMessage};
 
 use super::answer::StreamRefusal;
 use super::translator::{AwaitedMessages, PIECE_BYTES, Translator};

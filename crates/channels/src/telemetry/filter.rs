@@ -5,8 +5,8 @@ use std::borrow::Cow;
 
 use serde_json::Value;
 use wingbeat_phoenix::Payload;
-use wingbeat_transport::Redaction;
 use wingbeat_transport::hooks::has_url_credentials;
+use wingbeat_transport::observer::Redaction;
 
 use crate::params::Params;
 use crate::telemetry::observer::Verdict;

@@ -33,7 +33,9 @@ pub(crate) use tally::Tally;
 pub(crate) use watch::{ConnectWatch, Watch, WatchedChannel, note_request};
 use wingbeat_base::LogThrottle;
 use wingbeat_phoenix::{Payload, Topic};
-use wingbeat_transport::{Closed, ConnectionId, Redaction, Turn, WorkerId, Workers};
+use wingbeat_transport::Closed;
+use wingbeat_transport::observer::Redaction;
+use wingbeat_transport::workers::{ConnectionId, Turn, WorkerId, Workers};
 
 /// The counters and observers of an endpoint.
 #[derive(Default)]

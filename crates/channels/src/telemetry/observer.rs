@@ -4,7 +4,10 @@ use std::fmt;
 use std::time::Duration;
 
 use wingbeat_phoenix::{Payload, Topic};
-use wingbeat_transport::{Closed, ConnectionId, DrainRound, Redaction};
+use wingbeat_transport::Closed;
+use wingbeat_transport::observer::Redaction;
+use wingbeat_transport::options::DrainRound;
+use wingbeat_transport::workers::ConnectionId;
 
 use super::filter;
 use crate::limits::Limit;
@@ -13,7 +16,7 @@ use crate::reason::Reason;
 use crate::refusal::Refusal;
 
 /// Gets the events of all sockets and channels of an endpoint; see
-/// [`Endpoint::with_observer`](crate::Endpoint::with_observer). The trait [`wingbeat_transport::Observer`] is
+/// [`Endpoint::with_observer`](crate::Endpoint::with_observer). The trait [`wingbeat_transport::observer::Observer`] is
 /// different: it gets the frames and the connections below the channels.
 ///
 /// Each callback runs where the event happens, usually on the thread of a worker, so it must not block. Copy the data

@@ -54,7 +54,7 @@ macro_rules! figures {
         }
 
         /// Statistics of an endpoint's sockets and channels since it started. For those of connections, see
-        /// [`Stats`](wingbeat_transport::Stats).
+        /// [`Stats`](wingbeat_transport::observer::Stats).
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
         #[non_exhaustive]
         pub struct ChannelStats {

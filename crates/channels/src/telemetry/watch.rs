@@ -9,7 +9,9 @@ use tracing::instrument::{Instrument, Instrumented};
 use tracing::{Level, Span};
 use wingbeat_base::escaped::Escaped;
 use wingbeat_phoenix::{Payload, PayloadRef, RefBuf, Serializer, Topic};
-use wingbeat_transport::{ConnectionId, Redaction, Request};
+use wingbeat_transport::mount::Request;
+use wingbeat_transport::observer::Redaction;
+use wingbeat_transport::workers::ConnectionId;
 
 use crate::params::Params;
 use crate::reason::Reason;

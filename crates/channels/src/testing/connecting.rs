@@ -9,7 +9,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
 use serde::Serialize;
-use wingbeat_transport::MemoryLimits;
+use wingbeat_transport::in_memory::MemoryLimits;
 
 use super::endpoint::TestEndpoint;
 use super::query::{self, push_params};

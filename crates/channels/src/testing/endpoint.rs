@@ -14,7 +14,8 @@ use std::task::{self, Poll, Waker};
 use serde::Serialize;
 use tokio::sync::RwLock;
 use wingbeat_phoenix::Topic;
-use wingbeat_transport::{Drain, LocalWorker, Running};
+use wingbeat_transport::workers::LocalWorker;
+use wingbeat_transport::{Drain, Running};
 
 use super::connecting::{Connecting, Refused};
 use super::heartbeats::Heartbeats;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use wingbeat_phoenix::{Payload, events};
-use wingbeat_transport::MemoryClient;
+use wingbeat_transport::in_memory::MemoryClient;
 
 use super::frame::{self, ServerMessage};
 

@@ -7,7 +7,7 @@ use std::task::{Wake, Waker};
 
 use parking_lot::Mutex;
 use wingbeat_phoenix::{Payload, Topic};
-use wingbeat_transport::ConnectionId;
+use wingbeat_transport::workers::ConnectionId;
 
 use crate::delivery::Interest;
 use crate::refusal::Refusal;

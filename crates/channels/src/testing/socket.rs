@@ -11,7 +11,9 @@ use serde::Serialize;
 use serde_json::json;
 use tokio::time::timeout;
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
-use wingbeat_transport::{CloseCode, ConnectionId, MemoryClient};
+use wingbeat_transport::CloseCode;
+use wingbeat_transport::in_memory::MemoryClient;
+use wingbeat_transport::workers::ConnectionId;
 
 use super::channel::{MessageRef, TestChannel};
 use super::endpoint::{Kit, TestEndpoint};

@@ -13,7 +13,7 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 use wingbeat_phoenix::Topic;
 use wingbeat_transport::hooks::OwnTask;
-use wingbeat_transport::{ConnectionId, Turn};
+use wingbeat_transport::workers::{ConnectionId, Turn};
 
 use super::dismissals::Dismissals;
 use super::event::WorkerEvent;

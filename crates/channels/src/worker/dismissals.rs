@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
 
-use wingbeat_transport::ConnectionId;
+use wingbeat_transport::workers::ConnectionId;
 
 use crate::delivery::MemberId;
 

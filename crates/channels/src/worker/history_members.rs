@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 
 use wingbeat_phoenix::Topic;
-use wingbeat_transport::Turn;
+use wingbeat_transport::workers::Turn;
 
 use crate::delivery::{self, Broadcast, DeliveryPath, Member, MemberId, Position, Registry, fastlane};
 use crate::history::{Excluded, Feed, ListedMember, MemberSink, gap};

@@ -9,7 +9,8 @@ use tokio::sync::oneshot;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::hooks::QueueAccount;
-use wingbeat_transport::{EncodedMessage, SendError, Workers};
+use wingbeat_transport::workers::Workers;
+use wingbeat_transport::{EncodedMessage, SendError};
 
 use super::event::{PostedRemoval, WorkerEvent};
 use super::post::{self, Poster};

@@ -21,7 +21,9 @@ use std::thread::{self, ThreadId};
 
 use parking_lot::Mutex;
 use wingbeat_transport::hooks::OwnTask;
-use wingbeat_transport::{ConnectionHandle, EncodedMessage, SendError, Shedding, Turn, WorkerId, Workers};
+use wingbeat_transport::options::Shedding;
+use wingbeat_transport::workers::{Turn, WorkerId, Workers};
+use wingbeat_transport::{ConnectionHandle, EncodedMessage, SendError};
 
 use super::deliveries::Deliveries;
 use super::event::{LastItem, WorkerEvent};

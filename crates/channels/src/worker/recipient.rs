@@ -14,7 +14,8 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{Payload, Topic};
-use wingbeat_transport::{SendError, Turn};
+use wingbeat_transport::SendError;
+use wingbeat_transport::workers::Turn;
 
 use super::event::WorkerEvent;
 use super::local::LocalDelivery;

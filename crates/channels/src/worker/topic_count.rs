@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tokio::sync::mpsc;
 use wingbeat_phoenix::Topic;
-use wingbeat_transport::Turn;
+use wingbeat_transport::workers::Turn;
 
 use super::deliveries::Deliveries;
 use super::event::WorkerEvent;

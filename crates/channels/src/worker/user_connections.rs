@@ -1,7 +1,7 @@
 //! Asks the sockets of one user to describe their connections.
 
 use wingbeat_phoenix::Topic;
-use wingbeat_transport::Turn;
+use wingbeat_transport::workers::Turn;
 
 use super::deliveries::Deliveries;
 use super::local::LocalDelivery;

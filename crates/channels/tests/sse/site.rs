@@ -11,7 +11,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::Semaphore;
 use wingbeat_channels::*;
 use wingbeat_testkit::{Identity, PATIENCE, dial};
-use wingbeat_transport::{Listener, TlsConfig};
+use wingbeat_transport::listen::{Listener, TlsConfig};
 
 use crate::reader::{Reader, get};
 use crate::support::Started;

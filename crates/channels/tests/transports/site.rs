@@ -13,7 +13,7 @@ use wingbeat_channels::{
     Params, Payload, PresenceOptions, Rate, RawEvent, Reason, Refusal, Reply, Routes, Socket, Topic, not_found,
 };
 use wingbeat_testkit::PATIENCE;
-use wingbeat_transport::Listener;
+use wingbeat_transport::listen::Listener;
 
 use crate::support::Started;
 use crate::support::clock::block_for;

@@ -7,9 +7,10 @@ use wingbeat_client::{
     WebSocketOptions,
 };
 use wingbeat_testkit::Identity;
-use wingbeat_transport::{
-    CheckOrigin, Config, Context, Handler, Http2Config, Listener, Running, Server, SocketOptions, TlsConfig, not_found,
-};
+use wingbeat_transport::listen::{Listener, TlsConfig};
+use wingbeat_transport::options::CheckOrigin;
+use wingbeat_transport::service::Http2Config;
+use wingbeat_transport::{Config, Context, Handler, Running, Server, SocketOptions, not_found};
 
 /// Echoes all messages.
 struct Echo;

@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 
 use foldhash::fast::RandomState;
 use parking_lot::RwLock;
-use wingbeat_transport::Redaction;
+use wingbeat_transport::observer::Redaction;
 
 /// The number of names whose result is cached. The same few names occur again and again, and checking one costs more
 /// than a lookup.

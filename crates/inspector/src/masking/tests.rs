@@ -1,4 +1,4 @@
-use wingbeat_transport::Redaction;
+use wingbeat_transport::observer::Redaction;
 
 use super::*;
 

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use http::header::{ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, REFERRER_POLICY};
 use http::header::{X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS};
 use http::{HeaderValue, Method, Response, StatusCode};
-use wingbeat_transport::{Answer, Mount, Request, Server};
+use wingbeat_transport::Server;
+use wingbeat_transport::mount::{Answer, Mount, Request};
 
 use super::access::AccessRequest;
 use super::{PATH, PageContext};

@@ -77,7 +77,7 @@ impl Inspector {
     /// also send messages to clients, kick them and disconnect them.
     ///
     /// The inspector follows both [`RecorderOptions::redaction`] and the endpoint's own
-    /// [`Redaction`](wingbeat_transport::Redaction). If `RecorderOptions::redaction` is `None`, the inspector masks no
+    /// [`Redaction`](wingbeat_transport::observer::Redaction). If `RecorderOptions::redaction` is `None`, the inspector masks no
     /// payloads.
     #[must_use]
     pub fn of_server(options: RecorderOptions) -> Self {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use http::HeaderMap;
 use wingbeat_client::DialOptions;
-use wingbeat_transport::TlsConfig;
+use wingbeat_transport::listen::TlsConfig;
 
 use crate::faults::Faults;
 

@@ -10,7 +10,7 @@ use http::header::{HOST, HeaderName, HeaderValue, ORIGIN, REFERER};
 use http::uri::{Authority, PathAndQuery};
 use http::{HeaderMap, Uri};
 use wingbeat_client::InvalidUri;
-use wingbeat_transport::Redaction;
+use wingbeat_transport::observer::Redaction;
 use wingbeat_websocket::handshake::WebSocketUri;
 
 use super::response_rewriter::ResponseRewriter;

@@ -2,7 +2,7 @@
 
 use http::header::{HeaderName, HeaderValue};
 use http::{HeaderMap, Uri};
-use wingbeat_transport::Redaction;
+use wingbeat_transport::observer::Redaction;
 use wingbeat_websocket::hooks::redact::is_secret_header;
 
 use crate::masking::{SecretNames, masked_text, masked_value};

@@ -23,7 +23,7 @@ use std::time::Instant;
 
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
-use wingbeat_transport::Redaction;
+use wingbeat_transport::observer::Redaction;
 use wingbeat_websocket::deflate::DeflatePool;
 
 pub use self::follower::Follower;

@@ -1,6 +1,6 @@
 //! The limits of a recorder.
 
-use wingbeat_transport::Redaction;
+use wingbeat_transport::observer::Redaction;
 
 /// What a [`Recorder`](super::Recorder) stores, and which secrets it masks. At a limit, the oldest frames are removed
 /// and [counted](crate::record::Connection::forgotten_frames).

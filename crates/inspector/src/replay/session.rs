@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::Response;
-use wingbeat_transport::Redaction;
+use wingbeat_transport::observer::Redaction;
 use wingbeat_websocket::MessageKind;
 
 use crate::masking::{self, SecretNames};

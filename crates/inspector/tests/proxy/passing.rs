@@ -8,7 +8,8 @@ use wingbeat_inspector::proxy::{Proxy, ProxyOptions};
 use wingbeat_inspector::record::Side;
 use wingbeat_inspector::{Recorder, RecorderOptions};
 use wingbeat_testkit::Identity;
-use wingbeat_transport::{SocketOptions, TlsConfig};
+use wingbeat_transport::SocketOptions;
+use wingbeat_transport::listen::TlsConfig;
 
 use super::support::{RunningProxy, accept, both_ends, echo, listen, open};
 

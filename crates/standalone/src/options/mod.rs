@@ -22,7 +22,7 @@ use wingbeat::channels::hooks::{enforce_topic_revocations, listen_address};
 use wingbeat::jwt::Verifier;
 use wingbeat::phoenix::TopicPattern;
 use wingbeat::prelude::*;
-use wingbeat::transport::Listener;
+use wingbeat::transport::listen::Listener;
 use wingbeat_base::setting::secret::Secret;
 use wingbeat_base::setting::{self, format_duration};
 

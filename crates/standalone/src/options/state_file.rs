@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use etcetera::BaseStrategy as _;
 use ring::digest::{SHA256, digest};
-use wingbeat::transport::ListenAddress;
+use wingbeat::transport::listen::ListenAddress;
 
 /// Returns the file that `--state` names, or else the default. `None` if the server keeps no state file.
 pub(super) fn choose(given: Option<PathBuf>, address: &ListenAddress) -> Option<PathBuf> {

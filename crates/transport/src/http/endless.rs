@@ -26,7 +26,7 @@ thread_local! {
 }
 
 /// For the crates of Wingbeat: reports that a source of data that never ends was polled and had no data. If the body of
-/// a response has polled the source, that body is cut off once a drain or shutdown has [closed](crate::Workers::closed)
+/// a response has polled the source, that body is cut off once a drain or shutdown has [closed](crate::workers::Workers::closed)
 /// the connections.
 pub fn note_endless_wait() {
     WAS_POLLED.set(true);

@@ -38,7 +38,7 @@ use crate::worker::workers::Workers;
 /// same workers.
 ///
 /// The response for all other paths is 404. In a nested router, paths are relative to the router's prefix. The full
-/// path is in axum's `OriginalUri`, which is in the extensions of [`Request::head`](crate::Request::head).
+/// path is in axum's `OriginalUri`, which is in the extensions of [`Request::head`](crate::mount::Request::head).
 #[derive(Clone, Debug)]
 pub struct Mounted {
     pub(super) server: Arc<ServerState>,
@@ -104,7 +104,7 @@ impl Mounted {
     }
 
     /// The same service for requests that came over `https`.
-    /// [`CheckOrigin::SameOrigin`](crate::CheckOrigin::SameOrigin) needs this. Requests over HTTP/2 contain the scheme
+    /// [`CheckOrigin::SameOrigin`](crate::options::CheckOrigin::SameOrigin) needs this. Requests over HTTP/2 contain the scheme
     /// themselves.
     #[must_use]
     pub fn with_https(mut self) -> Self {

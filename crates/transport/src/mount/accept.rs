@@ -65,7 +65,7 @@ impl Accept {
 
     /// Sets the subprotocol. The client must have offered it, otherwise the server responds with 500. `None` accepts
     /// without a subprotocol, which some clients refuse. See
-    /// [`Request::choose_subprotocol`](crate::Request::choose_subprotocol).
+    /// [`Request::choose_subprotocol`](crate::mount::Request::choose_subprotocol).
     #[must_use]
     pub fn with_subprotocol(self, subprotocol: Option<&str>) -> Self {
         Self { subprotocol: subprotocol.map(str::to_owned), ..self }

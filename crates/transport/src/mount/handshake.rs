@@ -29,7 +29,7 @@ enum ParsedHandshake {
 
 impl Handshake {
     /// Checks that a request is a valid opening handshake. The caller must check the origin, see
-    /// [`CheckOrigin`](crate::CheckOrigin).
+    /// [`CheckOrigin`](crate::options::CheckOrigin).
     ///
     /// # Errors
     /// The request is not a valid opening handshake. [`OpeningError::response`] is the response to send.

@@ -30,7 +30,7 @@ const DISCARD_TIMEOUT: Duration = Duration::from_secs(30);
 const DISCARD_PAUSE: Duration = Duration::from_secs(5);
 
 /// Answers the requests for one path with HTTP responses only. It gets requests of any method, with their bodies. To
-/// open WebSockets, use [`Mount`](crate::Mount).
+/// open WebSockets, use [`Mount`](crate::mount::Mount).
 ///
 /// On the server's own listeners, hyper serves these requests, like those for the application, and keeps the connection
 /// alive.
@@ -269,7 +269,7 @@ impl ResponseBody {
         Self { bytes: bytes.into(), ..Self::default() }
     }
 
-    /// Marks the response as the refusal of a connection, for a mount that [opens](crate::Workers::open) connections
+    /// Marks the response as the refusal of a connection, for a mount that [opens](crate::workers::Workers::open) connections
     /// itself. The statistics and the observer report it as a handshake that was refused with `status`.
     #[must_use]
     pub fn with_refusal(self, status: StatusCode) -> Self {

@@ -35,7 +35,7 @@ const SUBPROTOCOLS: &[&str] = &[
 const LONG_BYTES: usize = 32;
 
 /// What is masked in the heads of requests and responses, before they are logged or passed to an
-/// [`Observer`](crate::Observer).
+/// [`Observer`](crate::observer::Observer).
 ///
 /// `Default` masks the values of `Authorization`, `Cookie` and `Set-Cookie`. It also masks the values of all header
 /// fields, query variables and path variables with names such as `token`, `secret`, `password`, `key` or `session`. In

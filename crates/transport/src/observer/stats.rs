@@ -38,7 +38,7 @@ pub struct Stats {
     pub bytes_received: u64,
     /// Bytes sent on WebSockets and in their handshakes, without the overhead of TLS.
     pub bytes_sent: u64,
-    /// Messages dropped because their peer does not read; see [`WhenFull`](crate::WhenFull).
+    /// Messages dropped because their peer does not read; see [`WhenFull`](crate::options::WhenFull).
     pub messages_dropped: u64,
     /// How connections ended, by cause and close code, see [`Closed`](crate::Closed). Codes from 3000 to 3999 are
     /// counted together as 3000, codes from 4000 to 4999 as 4000, and undefined codes as 0.

@@ -21,7 +21,7 @@ pub struct Drain {
     pub interval: Duration,
     /// How long the whole drain may take. Default: 30 s. After half of this time, the server closes all remaining
     /// connections at once, including the loops that still take input from before the drain. After three quarters, it ends the handlers of peers that have not answered. At the end, it
-    /// drops the connections that are left, cancels unfinished [tasks](crate::TaskGuard), and logs their number.
+    /// drops the connections that are left, cancels unfinished [tasks](crate::workers::TaskGuard), and logs their number.
     /// An endpoint with an adapter may then take 1 s more, to [send its last broadcasts](crate::Running::drain).
     pub within: Duration,
 }

@@ -218,7 +218,8 @@ impl SocketOptions {
     ///
     /// ```
     /// use std::time::Duration;
-    /// use wingbeat_transport::{KeepAlive, SocketOptions};
+    /// use wingbeat_transport::SocketOptions;
+    /// use wingbeat_transport::options::KeepAlive;
     ///
     /// let second = Duration::from_secs(1);
     /// let quick = SocketOptions::default().with_keep_alive(KeepAlive::new(5 * second, 2 * second));

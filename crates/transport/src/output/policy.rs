@@ -7,7 +7,7 @@
 /// [`SocketOptions::max_output_bytes`](crate::SocketOptions::max_output_bytes).
 ///
 /// The server drops a message only if none of it is written yet, and only if it comes from outside of the connection's
-/// handler: from [`Turn::send_to`](crate::Turn::send_to), [`Turn::send_many`](crate::Turn::send_many) and
+/// handler: from [`Turn::send_to`](crate::workers::Turn::send_to), [`Turn::send_many`](crate::workers::Turn::send_many) and
 /// [`ConnectionHandle::send`](crate::ConnectionHandle::send). It never drops what the handler sends with its
 /// [`Context`](crate::Context), messages of [`ConnectionHandle::reply`](crate::ConnectionHandle::reply), Pongs and
 /// Closes. If it cannot make space for such a message, it closes the connection with 1013. Dropping messages does not
@@ -25,7 +25,7 @@ pub enum WhenFull {
 }
 
 /// What happens to the messages of a group if the peer does not read, see
-/// [`Turn::send_many_shed`](crate::Turn::send_many_shed).
+/// [`Turn::send_many_shed`](crate::workers::Turn::send_many_shed).
 ///
 /// The server drops a message only if none of it is written yet. These limits apply to each group of a connection.
 /// [`SocketOptions::max_output_bytes`](crate::SocketOptions::max_output_bytes) and `max_output_messages` apply to the

@@ -11,13 +11,14 @@ use crate::server::tls::TlsConfig;
 /// An address to listen on, with its own settings.
 ///
 /// ```no_run
-/// use wingbeat_transport::{Config, Listener, Network, TlsConfig};
+/// use wingbeat_transport::Config;
+/// use wingbeat_transport::listen::{Listener, Network, TlsConfig};
 ///
 /// let tls = TlsConfig::from_pem_files("chain.pem", "key.pem")?;
 /// let config = Config::default()
 ///     .with_listener(Listener::tcp(([0, 0, 0, 0], 443).into()).with_tls(tls))
 ///     .with_listener(Listener::unix("/run/wingbeat/http.sock").with_mode(0o660).with_trusted_proxies([]));
-/// # Ok::<(), wingbeat_transport::TlsError>(())
+/// # Ok::<(), wingbeat_transport::listen::TlsError>(())
 /// ```
 #[derive(Clone, Debug)]
 pub struct Listener {
@@ -92,8 +93,8 @@ impl Listener {
 
     /// Trusts the fields `X-Forwarded-For`, `-Proto` and `-Host` of requests from `proxies`, and ignores them in all
     /// other requests. The proxies must set or delete all three fields. On a Unix socket every connection is trusted,
-    /// and `proxies` are the hops before it. The fields replace [`Request::peer_addr`](crate::Request::peer_addr),
-    /// [`Request::scheme`](crate::Request::scheme) and the request's `Host`, which is compared with the origin.
+    /// and `proxies` are the hops before it. The fields replace [`Request::peer_addr`](crate::mount::Request::peer_addr),
+    /// [`Request::scheme`](crate::mount::Request::scheme) and the request's `Host`, which is compared with the origin.
     #[must_use]
     pub fn with_trusted_proxies(mut self, proxies: impl IntoIterator<Item = Network>) -> Self {
         self.trust.get_or_insert_default().networks = proxies.into_iter().collect();

@@ -31,7 +31,7 @@ pub struct LocalWorker(Pin<Box<dyn Future<Output = std::io::Result<()>>>>);
 
 impl Server {
     /// Makes a server with one worker and no listener. The worker runs only while the returned [`LocalWorker`] is
-    /// polled. Open connections with [`Running::connect`] or [`Workers::open`](crate::Workers::open).
+    /// polled. Open connections with [`Running::connect`] or [`Workers::open`](crate::workers::Workers::open).
     /// [`Config::threads`](crate::Config::threads) is ignored.
     ///
     /// # Errors

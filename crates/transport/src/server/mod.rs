@@ -146,7 +146,7 @@ impl Server {
 
     /// Opens WebSockets at `path` with a [`Handler`](crate::Handler) for each. The server checks the handshake and the
     /// origin, and then calls `open` with the request. `open` returns a handler, or an [`Accept`] to set header fields,
-    /// a subprotocol or options, too. To refuse the request, it returns any HTTP response; [`refuse`](crate::refuse)
+    /// a subprotocol or options, too. To refuse the request, it returns any HTTP response; [`refuse`](crate::mount::refuse)
     /// makes a simple one.
     #[must_use]
     pub fn handler<A: Into<Accept>>(

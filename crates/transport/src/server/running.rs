@@ -115,7 +115,7 @@ impl Running {
     }
 
     /// Stops accepting, closes all connections with `code` and `reason`, and waits for at most `within` until they and
-    /// all [tasks](crate::TaskGuard) have ended. Then it drops the remaining connections and tasks. If you drop the
+    /// all [tasks](crate::workers::TaskGuard) have ended. Then it drops the remaining connections and tasks. If you drop the
     /// future after it was polled, the server still shuts down. As in a [drain](Self::drain), sending the last
     /// broadcasts to a broker may take 1 s more.
     pub async fn shutdown(mut self, code: CloseCode, reason: &str, within: Duration) {
@@ -125,7 +125,7 @@ impl Running {
     }
 
     /// Stops accepting, closes the connections in batches with the code in `drain`, waits until the peers have
-    /// answered and all [tasks](crate::TaskGuard) have finished, and ends the workers. Messages that were sent before a
+    /// answered and all [tasks](crate::workers::TaskGuard) have finished, and ends the workers. Messages that were sent before a
     /// Close are written before it. Requests that a mount has not decided yet are answered with 503; requests that
     /// hyper serves are completed, except for responses that wait for a subscription to a topic. Connections without a
     /// request are dropped last.
@@ -147,7 +147,7 @@ impl Running {
     }
 
     /// For `wingbeat serve`: stops accepting, closes the connections evenly over `time`, whatever their
-    /// [`Drainer`](crate::Drainer) says, and then [drains](Self::drain). All of it, including the last broadcasts, ends
+    /// [`Drainer`](crate::options::Drainer) says, and then [drains](Self::drain). All of it, including the last broadcasts, ends
     /// at most `drain.within` after `time`.
     #[doc(hidden)]
     pub async fn drain_over(&mut self, time: Duration, drain: Drain) {

@@ -22,7 +22,7 @@ pub(crate) use self::state::Transfer;
 pub use self::stream::MemoryStream;
 use crate::stream::memory_limits::MemoryLimits;
 
-/// Creates an in-memory connection: the end for [`Workers::open`](crate::Workers::open), and its client.
+/// Creates an in-memory connection: the end for [`Workers::open`](crate::workers::Workers::open), and its client.
 ///
 /// ```
 /// # use std::sync::Arc;

@@ -410,7 +410,7 @@ impl Inbox {
 
 /// Methods that check the limits of the inbox.
 impl Inbox {
-    /// As [`Workers::check`](crate::Workers::check).
+    /// As [`Workers::check`](crate::workers::Workers::check).
     pub(super) fn check(&self, max_bytes: usize) -> Result<(), SendError> {
         if self.is_current() {
             Ok(())

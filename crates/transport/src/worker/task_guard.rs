@@ -8,7 +8,7 @@ use std::task::Poll;
 
 use crate::worker::own_task::OwnTask;
 
-/// Stands for one unfinished task; see [`Workers::task_guard`](crate::Workers::task_guard). A drain or shutdown waits,
+/// Stands for one unfinished task; see [`Workers::task_guard`](crate::workers::Workers::task_guard). A drain or shutdown waits,
 /// within its time, until the guard and all its clones are dropped.
 #[derive(Clone, Debug)]
 #[must_use = "the server waits only while the guard exists"]

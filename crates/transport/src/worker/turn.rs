@@ -143,7 +143,7 @@ impl Turn {
         self.state.drop_listener = Some(Box::new(listener));
     }
 
-    /// The number of messages that this worker has dropped since its start, see [`WhenFull`](crate::WhenFull).
+    /// The number of messages that this worker has dropped since its start, see [`WhenFull`](crate::options::WhenFull).
     #[must_use]
     pub fn dropped_messages(&self) -> u64 {
         self.state.stats.messages_dropped
@@ -159,13 +159,13 @@ impl Turn {
 /// Methods that act on connections of this worker, by their ids.
 impl Turn {
     /// Sends a message to a connection of this worker. Returns `false` if it was not sent, because the connection is
-    /// closed, or because its output queue is full, see [`WhenFull`](crate::WhenFull).
+    /// closed, or because its output queue is full, see [`WhenFull`](crate::options::WhenFull).
     pub fn send_to(&mut self, id: ConnectionId, message: &EncodedMessage) -> bool {
         self.send_many([id], message) == 1
     }
 
     /// Sends a message to many connections of this worker. Returns the number of connections that have accepted it.
-    /// Closed connections do not count, nor those for which the message was dropped, see [`WhenFull`](crate::WhenFull).
+    /// Closed connections do not count, nor those for which the message was dropped, see [`WhenFull`](crate::options::WhenFull).
     /// The frame is copied only once. Each connection usually gets a single write at the end of the turn, with
     /// everything else that is sent to it. Connections that have negotiated compression share a compressed frame in the
     /// same way.

@@ -17,7 +17,7 @@ use crate::worker::turn::Turn;
 
 /// All workers of a server, for any thread. Cloning is cheap.
 ///
-/// A clone from [`Running`](crate::Running) or [`Mounted`](crate::Mounted) keeps the workers of
+/// A clone from [`Running`](crate::Running) or [`Mounted`](crate::service::Mounted) keeps the workers of
 /// [`into_service`](crate::Server::into_service) running. A clone that a callback has taken from its arguments does not.
 #[derive(Clone, Debug)]
 pub struct Workers {

@@ -218,7 +218,7 @@ fn follow_seeds(seeds: Range<u64>) {
 }
 
 fn find_faults(plan: Plan) -> Vec<String> {
-    let _ = wingbeat_transport::raise_open_files_limit();
+    let _ = wingbeat_transport::listen::raise_open_files_limit();
     judge::find_faults(&plan, &on_axum::run(plan), &on_wingbeat::run(plan))
 }
 

@@ -13,7 +13,7 @@ use tokio::runtime::{EnterGuard, Handle};
 use tokio::task::yield_now;
 use tokio::time::Instant;
 use wingbeat_testkit::{PATIENCE, Peer, eventually};
-use wingbeat_transport::Workers;
+use wingbeat_transport::workers::Workers;
 
 /// The step by which the clock advances. A worker would mistake a large jump for a pause of the process, and postpone
 /// its timeouts.

@@ -14,10 +14,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use wingbeat_testkit::PATIENCE;
-use wingbeat_transport::{
-    CheckOrigin, Closed, Config, ConnectionHandle, Context, Handler, Info, Message, Request, Server, SocketOptions,
-    Turn, Workers,
-};
+use wingbeat_transport::mount::Request;
+use wingbeat_transport::options::CheckOrigin;
+use wingbeat_transport::workers::{Turn, Workers};
+use wingbeat_transport::{Closed, Config, ConnectionHandle, Context, Handler, Info, Message, Server, SocketOptions};
 
 use self::clock::Clock;
 pub(crate) use self::server::TestServer;

@@ -32,7 +32,7 @@ impl TestServer {
     /// Leaves the server on the real clock.
     pub(crate) fn in_real_time(running: Running) -> Self {
         // Tests share their process, and many systems allow it only 1,024 open files by default.
-        let _ = wingbeat_transport::raise_open_files_limit();
+        let _ = wingbeat_transport::listen::raise_open_files_limit();
         Self { running: Some(running), clock: None }
     }
 

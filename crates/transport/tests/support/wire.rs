@@ -9,7 +9,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 
 use wingbeat_testkit::{Identity, Peer, upgrade};
-use wingbeat_transport::TlsConfig;
+use wingbeat_transport::listen::TlsConfig;
 
 /// A stream of any kind.
 pub(crate) trait Wire: Read + Write + Send {}

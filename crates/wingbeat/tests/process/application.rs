@@ -120,7 +120,7 @@ async fn serve(setup: Setup) -> Result<(), Box<dyn std::error::Error>> {
         _ => {
             // The usual soft limit is too low for the tests.
             rlimit::Resource::NOFILE.set(256, rlimit::Resource::NOFILE.get_hard()?)?;
-            wingbeat::transport::raise_open_files_limit()?;
+            wingbeat::transport::listen::raise_open_files_limit()?;
         }
     }
     let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(4);
@@ -166,7 +166,7 @@ impl Server {
             serve(setup).expect("the application runs");
             std::process::exit(0);
         }
-        wingbeat::transport::raise_open_files_limit().expect("the limit may be raised");
+        wingbeat::transport::listen::raise_open_files_limit().expect("the limit may be raised");
         let test = std::thread::current().name().expect("the thread has the name of its test").to_owned();
         let mut command = Command::new(std::env::current_exe().expect("this program"));
         command.args(["--exact", &test, "--nocapture"]).env(IS_SERVER, "1").env("RUST_LOG", "info");

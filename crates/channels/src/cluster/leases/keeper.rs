@@ -14,7 +14,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use wingbeat_base::{OutageCauses, random_u64};
-use wingbeat_transport::Workers;
+use wingbeat_transport::workers::Workers;
 
 use super::{Claim, Lease, Leases};
 use crate::cluster::adapter::{Adapter, AdapterError};

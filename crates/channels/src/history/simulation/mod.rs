@@ -29,7 +29,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use wingbeat_base::SeededRandom;
 use wingbeat_phoenix::{Payload, Topic, TopicPattern};
-use wingbeat_transport::ConnectionId;
+use wingbeat_transport::workers::ConnectionId;
 
 use super::feed::Feed;
 use super::moment::Moment;

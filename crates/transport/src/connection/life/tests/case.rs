@@ -8,8 +8,8 @@ use wingbeat_websocket::{CloseCode, CloseFrame, ProtocolError};
 use crate::closed::{Cause, Closed};
 use crate::connection::deadlines::{TICKS_PER_SECOND, Tick, duration};
 use crate::connection::life::*;
+use crate::options::{KeepAlive, RateLimit, RateLimitAction};
 use crate::system::{DeliveryProgress, SentBytes};
-use crate::{KeepAlive, RateLimit, RateLimitAction};
 
 /// The size of "much output".
 const WAITING_BYTES: u32 = 1 << 20;

@@ -9,7 +9,7 @@ mod case;
 use self::case::Event::*;
 use self::case::Start::*;
 use self::case::{Case, Event, Start};
-use crate::RateLimitAction;
+use crate::options::RateLimitAction;
 
 #[rustfmt::skip]
 const TABLE: &[(Start, &[Event], &str)] = &[
