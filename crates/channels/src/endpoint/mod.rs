@@ -4,7 +4,6 @@
 //! leases before it starts, and a connection can come as soon as the workers run.
 
 pub(crate) mod assets;
-mod deprecated;
 #[cfg(feature = "axum")]
 mod in_axum;
 mod presence;
@@ -592,23 +591,6 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         let drained = running.drain_at_signal(Drain::default())?;
         tracing::info!(%address, "listening");
         drained.await;
-        Ok(())
-    }
-
-    /// Serves until the process ends. A signal then ends the process even while callbacks run, so prefer
-    /// [`serve_until_signal`](Self::serve_until_signal).
-    ///
-    /// # Errors
-    /// As [`start`](Self::start).
-    #[deprecated(note = "use `serve_until_signal`, or `start` and `Running::wait` to handle no signals")]
-    pub async fn serve<S, B>(self, app: S) -> Result<(), Error>
-    where
-        S: HttpService<B>,
-        B: http_body::Body<Data = Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
-    {
-        let mut running = self.start(app)?;
-        tracing::info!(address = %running.local_addr(), "listening");
-        running.wait().await;
         Ok(())
     }
 }
