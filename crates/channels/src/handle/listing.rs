@@ -1,4 +1,4 @@
-//! Lists the connected clients and their channels, to inspect a running server.
+//! Lists the topics, the connected clients and their channels, to inspect a running server.
 
 use std::any::TypeId;
 use std::sync::Arc;
@@ -8,13 +8,55 @@ use tokio::sync::mpsc;
 use wingbeat_phoenix::Topic;
 use wingbeat_transport::workers::{ConnectionId, Turn, Workers};
 
-use crate::worker::post;
+use super::EndpointHandle;
+use crate::worker::{TopicCount, post};
+
+/// The methods that list topics and clients.
+impl EndpointHandle {
+    /// Lists all topics of this node that have members or subscriptions, sorted by name. Cancel-safe.
+    ///
+    /// ```
+    /// # use wingbeat_channels::*;
+    /// # async fn example(endpoint: &EndpointHandle) {
+    /// for count in endpoint.list().await {
+    ///     println!("{} has {} members", count.topic, count.members);
+    /// }
+    /// # }
+    /// ```
+    pub async fn list(&self) -> Vec<TopicCount> {
+        self.pubsub().topics().await
+    }
+
+    /// As [`list`](Self::list), for all nodes that answer within 2 s. With an adapter, this takes at least 300 ms.
+    /// Each node reports only its 10,000 topics with the most members.
+    pub async fn list_all_nodes(&self) -> Vec<TopicCount> {
+        self.pubsub().topics_everywhere().await
+    }
+
+    /// Lists all connected clients. This asks every worker, so use it to inspect the server, not in every request.
+    /// A worker whose inbox is full does not answer, so its clients are missing. Cancel-safe.
+    pub async fn list_sockets(&self) -> Vec<ListedSocket> {
+        let Some(workers) = self.pubsub().workers() else { return Vec::new() };
+        self.listing().ask(workers, None).await.into_iter().map(|(socket, _)| socket).collect()
+    }
+
+    /// Lists the topics of one client with their state; `None` if the client is not connected, or its worker's inbox is
+    /// full. Cancel-safe.
+    pub async fn list_channels(&self, connection: ConnectionId) -> Option<Vec<ListedChannel>> {
+        let listed = self.listing().ask(self.pubsub().workers()?, Some(connection)).await;
+        listed.into_iter().next().map(|(_, channels)| channels)
+    }
+
+    pub(crate) fn listing(&self) -> &SocketListers {
+        &self.services.listing
+    }
+}
 
 /// A client that is connected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ListedSocket {
-    /// The id of its connection, for [`EndpointHandle::list_channels`](crate::EndpointHandle::list_channels).
+    /// The id of its connection, for [`EndpointHandle::list_channels`].
     pub connection: ConnectionId,
     /// The type of the socket.
     pub socket: &'static str,
@@ -71,11 +113,7 @@ impl SocketListers {
     }
 
     /// Asks all workers for their clients, or only for the client `only`. Each worker answers in a later turn.
-    pub(crate) async fn ask(
-        &self,
-        workers: &Workers,
-        only: Option<ConnectionId>,
-    ) -> Vec<(ListedSocket, Vec<ListedChannel>)> {
+    async fn ask(&self, workers: &Workers, only: Option<ConnectionId>) -> Vec<(ListedSocket, Vec<ListedChannel>)> {
         let lists = self.lists();
         let (sender, mut listed) = mpsc::unbounded_channel();
         // A worker that has stopped drops its sender, so the loop that receives the answers always ends.

@@ -4,7 +4,7 @@
 mod behind;
 mod leaving;
 mod listing;
-mod ready_checks;
+mod readiness;
 mod revocations;
 mod tasks;
 
@@ -12,11 +12,11 @@ use std::sync::{Arc, OnceLock};
 
 use listing::SocketListers;
 pub use listing::{ChannelStatus, ListedChannel, ListedSocket};
-use ready_checks::ReadyChecks;
+use readiness::ReadyChecks;
 use tasks::EarlyTasks;
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 use wingbeat_transport::hooks::ServerMemory;
-use wingbeat_transport::workers::{ConnectionId, Workers};
+use wingbeat_transport::workers::Workers;
 
 use crate::delivery::{Broadcast, SubscriberId, Subscription};
 use crate::history::now;
@@ -27,7 +27,6 @@ use crate::pubsub::{BroadcastError, PubSub};
 use crate::state_file::StateFile;
 use crate::telemetry::{ChannelStats, Telemetry};
 use crate::token::Tokens;
-use crate::worker::TopicCount;
 
 /// The state that all connections of an endpoint share.
 pub(crate) struct EndpointState<A> {
@@ -105,30 +104,8 @@ impl EndpointHandle {
         Self { services: self.services.clone(), hold: Some(hold) }
     }
 
-    pub(crate) fn ready_checks(&self) -> &ReadyChecks {
-        &self.services.ready_checks
-    }
-
     pub(crate) fn telemetry(&self) -> &Arc<Telemetry> {
         self.pubsub().telemetry()
-    }
-
-    pub(crate) fn listing(&self) -> &SocketListers {
-        &self.services.listing
-    }
-
-    /// Lists all connected clients. This asks every worker, so use it to inspect the server, not in every request.
-    /// A worker whose inbox is full does not answer, so its clients are missing. Cancel-safe.
-    pub async fn list_sockets(&self) -> Vec<ListedSocket> {
-        let Some(workers) = self.pubsub().workers() else { return Vec::new() };
-        self.listing().ask(workers, None).await.into_iter().map(|(socket, _)| socket).collect()
-    }
-
-    /// Lists the topics of one client with their state; `None` if the client is not connected, or its worker's inbox is
-    /// full. Cancel-safe.
-    pub async fn list_channels(&self, connection: ConnectionId) -> Option<Vec<ListedChannel>> {
-        let listed = self.listing().ask(self.pubsub().workers()?, Some(connection)).await;
-        listed.into_iter().next().map(|(_, channels)| channels)
     }
 
     /// The workers that run the connections. With [`Workers::handle`] you can send to a connection directly, without a
@@ -299,58 +276,6 @@ impl EndpointHandle {
         self.pubsub().broadcast_confirmed(&topic.into(), event, payload).await
     }
 
-    /// Whether a load balancer may send clients to this node. A node with an adapter becomes ready when it has:
-    ///
-    /// - connected to the broker, and learned the presences of the other nodes,
-    /// - read the recent messages of topics with [history](crate::Endpoint::with_history), and
-    /// - got its first lease, if it has rooms.
-    ///
-    /// With [online reports](crate::online), the node also needs a lease, and a copy of what other nodes have reported.
-    /// Every node also waits for the [checks of the application](crate::Endpoint::with_ready_check).
-    ///
-    /// The node then stays ready until it [drains](crate::Running::drain), even while its [broker is
-    /// unavailable](Self::is_broker_available). The only exception is the time in which it is not
-    /// [alive](Self::is_alive).
-    ///
-    /// ```
-    /// # use wingbeat_channels::*;
-    /// use axum::{extract::State, http::StatusCode};
-    ///
-    /// async fn ready(State(endpoint): State<EndpointHandle>) -> StatusCode {
-    ///     if endpoint.is_ready() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
-    /// }
-    /// ```
-    pub fn is_ready(&self) -> bool {
-        let has_started = self.pubsub().cluster().is_none_or(|cluster| cluster.is_ready());
-        let is_shutting_down = self.workers().is_some_and(Workers::is_shutting_down);
-        has_started && self.ready_checks().have_succeeded() && !is_shutting_down && self.is_alive()
-    }
-
-    /// Whether all workers make progress. This is `false` while a callback or a task has blocked a worker for 5 s or
-    /// more. Use it in a probe for liveness, because only a restart ends a deadlock. Unlike
-    /// [`is_ready`](Self::is_ready), it is `true` during the start and the drain.
-    #[must_use]
-    pub fn is_alive(&self) -> bool {
-        !self.workers().is_some_and(Workers::is_any_stuck)
-    }
-
-    /// Waits until this node knows the recent messages of topics with [history](crate::Endpoint::with_history), and the
-    /// presences of other nodes. Returns at once if it has no shared log.
-    pub async fn ready(&self) {
-        if self.pubsub().ready().await {
-            self.services.presence.greeted().await;
-        }
-    }
-
-    /// Whether broadcasts can reach other nodes at the moment. This is `false` while the adapter is disconnected. It is
-    /// also `false` while the broker refuses the shared log of [histories](crate::Endpoint::with_history), or the lease
-    /// for rooms or online reports. Without an adapter, it is `true`.
-    ///
-    /// Use it for alerts, not for a load balancer: all nodes lose their broker at the same time.
-    pub fn is_broker_available(&self) -> bool {
-        self.pubsub().cluster().is_none_or(|cluster| cluster.is_broker_available())
-    }
-
     /// Waits until the adapter has sent all broadcasts and subscriptions of this node. Stops waiting, with a warning,
     /// if the broker confirms no broadcast for 5 seconds. A [drain](crate::Running::drain) or shutdown does this by
     /// itself.
@@ -517,25 +442,5 @@ impl EndpointHandle {
         let recent = histories.feed().recent(&topic.into(), now().instant);
         histories.free_replays_later();
         recent
-    }
-
-    /// Lists all topics of this node that have members or subscriptions, sorted by name. Cancel-safe.
-    ///
-    /// ```
-    /// # use wingbeat_channels::*;
-    /// # async fn example(endpoint: &EndpointHandle) {
-    /// for count in endpoint.list().await {
-    ///     println!("{} has {} members", count.topic, count.members);
-    /// }
-    /// # }
-    /// ```
-    pub async fn list(&self) -> Vec<TopicCount> {
-        self.pubsub().topics().await
-    }
-
-    /// As [`list`](Self::list), for all nodes that answer within 2 s. With an adapter, this takes at least 300 ms.
-    /// Each node reports only its 10,000 topics with the most members.
-    pub async fn list_all_nodes(&self) -> Vec<TopicCount> {
-        self.pubsub().topics_everywhere().await
     }
 }
