@@ -115,8 +115,8 @@ pub use pubsub::{
 pub use reason::Reason;
 pub use refusal::Refusal;
 pub use socket::{
-    ConnectInfo, Control, DrainOptions, Drainer, ErrorHandler, LoginTime, MountOptions, RouteOptions, Routes,
-    SessionRequest, Socket, Transport,
+    ConnectInfo, Control, DrainOptions, Drainer, LoginTime, MountOptions, RouteOptions, Routes, SessionRequest, Socket,
+    Transport,
 };
 pub use telemetry::{
     ChannelStats, ObservedConnect, ObservedJoin, ObservedLimit, ObservedPush, ObservedTerminate, Observer, Verdict,

@@ -16,8 +16,8 @@ use wingbeat_phoenix::{IntoPayload, Payload, PayloadError};
 use crate::token::TokenError;
 
 /// Why a client may not connect or join. If a join is refused, the client gets the payload. If a connection is refused,
-/// the client gets the [`status`](Self::status) without a body, unless the mount has an error handler
-/// ([`MountOptions::error_handler`](crate::MountOptions)).
+/// the client gets the [`status`](Self::status) without a body, unless the mount has an
+/// [error handler](crate::MountOptions::with_error_handler).
 ///
 /// ```
 /// # use wingbeat_channels::*;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
+use wingbeat_channels::hooks::memory_client;
 use wingbeat_channels::testing::{TestChannel, TestEndpoint, assert_push, assert_reply, refute_push};
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, MountOptions, Outcome, Params, Payload,
@@ -255,7 +256,7 @@ async fn pushes_that_outlive_their_connection_still_count() {
         if rejoins {
             gone.socket().send_text(&format!(r#"["9","9","{topic}","phx_join",{{}}]"#));
         }
-        gone.socket().__memory_client().close(CloseCode::NORMAL, "");
+        memory_client(&gone.socket()).close(CloseCode::NORMAL, "");
         gone.socket().closed().await;
         let other = holding(&endpoint, "work:other", 1, 600 * KB).await;
         assert!(time_to_read(&other).await > 7 * SECOND, "{topic}: it waits for both callbacks");

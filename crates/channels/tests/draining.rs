@@ -116,10 +116,8 @@ async fn ch_r24_r25_x5_five_connections_in_batches_of_two_take_three_rounds() {
 #[tokio::test(start_paused = true)]
 async fn ch_r25_the_defaults_are_those_of_phoenix() {
     let options = DrainOptions::default();
-    assert_eq!(
-        (options.batch_size, options.batch_interval, options.shutdown),
-        (10_000, Duration::from_secs(2), Duration::from_secs(30))
-    );
+    assert_eq!(options, options.clone().with_batches(10_000, Duration::from_secs(2)));
+    assert_eq!(options, options.clone().with_shutdown(Duration::from_secs(30)));
     let (endpoint, sockets, seen) = endpoint(Drainer::new(options), 3).await;
     endpoint.drain(Drain::default().with_batches(1, Duration::from_secs(3600))).await;
     assert_eq!(seen.rounds(), [(3, 3, 1, 1)], "the mount's own steps count");

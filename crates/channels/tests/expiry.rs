@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
+use wingbeat_channels::hooks::memory_client;
 use wingbeat_channels::testing::{TestEndpoint, TestSocket};
 use wingbeat_channels::{Config, ConnectInfo, Endpoint, MountOptions, Params, Refusal, Routes, Socket};
 
@@ -86,7 +87,7 @@ async fn refusal(socket: &TestSocket, params: Value) -> Value {
 /// The next message as it is on the wire; `None` after the Close.
 async fn next(socket: &TestSocket) -> Option<Value> {
     loop {
-        if let Some(message) = socket.__memory_client().try_recv() {
+        if let Some(message) = memory_client(&socket).try_recv() {
             return serde_json::from_slice(message.as_message().as_bytes()).ok();
         }
         if socket.close_code().is_some() {
@@ -101,7 +102,7 @@ async fn a_socket_ends_at_its_expiry_unless_it_is_renewed() {
     let test_start = std::time::Instant::now();
     let socket = connect(ada(HOUR)).await;
     expect_lifetime(&socket, HOUR, test_start).await;
-    assert_eq!(socket.__memory_client().closed().expect("a Close").reason(), "token_expired");
+    assert_eq!(memory_client(&socket).closed().expect("a Close").reason(), "token_expired");
     for renewed in [2 * HOUR, 60] {
         let socket = connect(ada(HOUR)).await;
         assert!(timeout(Duration::from_secs(HOUR - 30), socket.closed()).await.is_err());

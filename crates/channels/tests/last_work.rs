@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use tokio::time::{Instant, sleep};
+use wingbeat_channels::hooks::memory_client;
 use wingbeat_channels::presence::{PresenceDiff, Presences, Tracker};
 use wingbeat_channels::testing::{TestChannel, TestEndpoint};
 use wingbeat_channels::{
@@ -163,7 +164,7 @@ async fn pushes_before_a_close_have_a_grace_period_each_and_a_minute_in_all() {
         let endpoint = TestEndpoint::start(endpoint(&database));
         let channel = pushing(&endpoint, "room", &vec![("reading", ms); count]).await;
         channel.leave();
-        channel.socket().__memory_client().close(CloseCode::NORMAL, "");
+        memory_client(&channel.socket()).close(CloseCode::NORMAL, "");
         endpoint.run(sleep(Duration::from_secs(100))).await;
         assert_eq!(database.rows().iter().filter(|row| *row == "reading").count(), stored, "{count} of {ms} ms");
     }
@@ -175,7 +176,7 @@ async fn a_drain_a_logout_or_a_kick_shortens_the_minute_after_a_close() {
         let database = Database::default();
         let endpoint = TestEndpoint::start(endpoint(&database));
         let channel = pushing(&endpoint, "room", &[("reading", 1_010); 50]).await;
-        channel.socket().__memory_client().close(CloseCode::NORMAL, "");
+        memory_client(&channel.socket()).close(CloseCode::NORMAL, "");
         endpoint.run(sleep(Duration::from_millis(10_500))).await;
         match ending {
             "drain" => endpoint.drain(Drain::default()).await,

@@ -8,7 +8,7 @@ use super::keys::ApiKeys;
 pub(crate) const KEY_VARIABLE: &str = "WINGBEAT_API_KEY";
 
 /// The options of the [HTTP API](crate::Endpoint::with_api). Its rate limit is
-/// [`RateLimits::api_calls`](crate::RateLimits::api_calls).
+/// [`RateLimits::with_api_calls`](crate::RateLimits::with_api_calls).
 #[derive(Clone)]
 pub struct ApiOptions {
     /// An error says why the environment has no usable key. The endpoint's start reports it.
@@ -44,9 +44,8 @@ impl ApiOptions {
         Self { keys: vec![Err(why)], ..Self::new() }
     }
 
-    /// For `wingbeat serve --check`: the number of keys, or why the start would refuse one.
-    #[doc(hidden)]
-    pub fn check_keys(&self) -> Result<usize, String> {
+    /// The number of keys, or why the start would reject one.
+    pub(crate) fn check_keys(&self) -> Result<usize, String> {
         ApiKeys::new(&self.keys).map(|_| self.keys.len())
     }
 

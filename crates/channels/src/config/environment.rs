@@ -86,7 +86,10 @@ impl Config {
             config.transport.max_connections = most.get();
         }
         if let Some(most) = read::<std::num::NonZeroUsize>(&variable, "WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS")? {
-            config = config.with_max_connections_per_address(Some(most.get()));
+            config.transport = config
+                .transport
+                .with_max_connections_per_address(Some(most.get()))
+                .with_private_addresses_exempt(false);
         }
         config.rate_limits = rate_limits(&variable)?;
         config.secret_key_base = secret_text(&variable, "WINGBEAT_SECRET", "WINGBEAT_SECRET_FILE")?;

@@ -29,13 +29,11 @@ pub struct Config {
     /// Addresses, threads and the limits of the transport. The defaults are those of the transport, except that
     /// [`max_connections_per_address`](transport::Config::max_connections_per_address) is 10,000, one hundredth of all
     /// connections. This default exempts private addresses, because they usually belong to a proxy that is not
-    /// configured as trusted. A limit that you [set](Self::with_max_connections_per_address) applies to them, too.
+    /// configured as trusted. To limit them, too, call
+    /// [`with_private_addresses_exempt(false)`](transport::Config::with_private_addresses_exempt).
     pub transport: transport::Config,
-    /// How often clients may connect, join and push, unless a mount has its own limits. Default:
-    /// [`RateLimits::default`].
-    pub rate_limits: RateLimits,
-    /// The secret that signs tokens; at least 20 bytes. Default: random, so tokens are no longer valid after a restart.
-    pub secret_key_base: Option<String>,
+    pub(crate) rate_limits: RateLimits,
+    pub(crate) secret_key_base: Option<String>,
     /// Whether the endpoint warns if it has no secret.
     pub(crate) needs_secret: bool,
     /// The environment variable that names a broker. The endpoint warns if it has no adapter.
@@ -103,17 +101,8 @@ impl Config {
         self
     }
 
-    /// Sets how many connections one address may have, private addresses included; `None` for no limit.
-    #[must_use]
-    pub fn with_max_connections_per_address(mut self, max_connections_per_address: Option<usize>) -> Self {
-        self.transport = self
-            .transport
-            .with_max_connections_per_address(max_connections_per_address)
-            .with_private_addresses_exempt(false);
-        self
-    }
-
-    /// Sets how often clients may connect, join and push, unless a mount has its own limits.
+    /// Sets how often clients may connect, join and push, unless a mount has its own limits. Default:
+    /// [`RateLimits::default`].
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -140,7 +129,8 @@ impl Config {
         Self { shared_log_bytes: Some(bytes.max(MIN_SHARED_LOG_BYTES)), ..self }
     }
 
-    /// Sets the secret that signs tokens.
+    /// Sets the secret that signs tokens, which must have at least 20 bytes. Default: a random secret, so a restart
+    /// makes all tokens invalid.
     ///
     /// ```no_run
     /// # use wingbeat_channels::*;

@@ -76,7 +76,7 @@ pub struct Endpoint<A = ()> {
     note = "the endpoint's state is of the type `{Self}`; a socket that needs none says `type State = ();`"
 )]
 pub trait StateOf<T>: Sized {
-    #[doc(hidden)]
+    /// Mounts the socket, now that the two types are known to be the same.
     fn mount<S: Socket<State = T>>(endpoint: Endpoint<Self>, path: &str, options: MountOptions) -> Endpoint<Self>;
 }
 

@@ -20,19 +20,19 @@ use super::rate_limits::RateLimits;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Limit {
-    /// [`RateLimits::connects`].
+    /// [`RateLimits::with_connects`].
     Connects,
-    /// [`MountOptions::max_connections_per_id`](crate::MountOptions::max_connections_per_id).
+    /// [`MountOptions::with_max_connections_per_id`](crate::MountOptions::with_max_connections_per_id).
     ConnectionsPerId,
-    /// [`RateLimits::joins`].
+    /// [`RateLimits::with_joins`].
     Joins,
-    /// [`RateLimits::messages`].
+    /// [`RateLimits::with_messages`].
     Messages,
     /// [`RouteOptions::with_rate_limit`](crate::RouteOptions::with_rate_limit).
     Topic,
     /// [`RouteOptions::with_event_rate_limit`](crate::RouteOptions::with_event_rate_limit).
     Event,
-    /// [`RateLimits::refusals`]: the connection is closed.
+    /// [`RateLimits::with_refusals`]: the connection is closed.
     Refusals,
 }
 

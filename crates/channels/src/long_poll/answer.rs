@@ -20,7 +20,7 @@ use crate::over_http::cors::{JSON, Response, bare};
 #[repr(u16)]
 pub(super) enum PollStatus {
     Ok = 200,
-    /// No message for the client arrived while the poll waited (`LongPollOptions::window`).
+    /// No message for the client arrived while the poll waited (`LongPollOptions::with_window`).
     Nothing = 204,
     Forbidden = 403,
     /// The server has not handled one of the POST's messages, for example because it had no space in time. That message

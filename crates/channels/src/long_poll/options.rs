@@ -28,34 +28,14 @@ pub(super) fn transfer_time(bytes: u64) -> Option<Duration> {
 /// a session only if the connection limits allow two more. A limit that would close a WebSocket ends the session
 /// instead: the POST gets 408, and later requests get 410.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct LongPollOptions {
-    /// The path segment after the mount's path. Default: `/longpoll`.
-    pub path: String,
-    /// How long a poll waits for messages, and how long a POST waits until its messages are accepted. Default: 10 s.
-    /// After that, a poll gets the status 204, and a POST 408: the messages that were not accepted are dropped. A POST
-    /// has to wait if too many messages for the client are queued; the client must poll them first.
-    ///
-    /// A session ends if the client sends no request for 1.5 times `window`. The client then has the same time again to
-    /// poll the session's last messages. After a large response, the server first waits as long as the response takes
-    /// at 2,000 bytes per second, but at most 5 min.
-    ///
-    /// Wingbeat's clients repeat a poll whose response was lost, by default after 20 s. So after each response, their
-    /// session lasts at least 2.5 times `window`, unless their next poll arrives.
-    pub window: Duration,
-    /// The largest body of a POST, in bytes. Default: 8,000,000. The server answers a larger POST with 400.
-    pub max_body_bytes: usize,
-    /// How long the client may send nothing in the middle of a body. Default: 15 s. The whole body may take 5 min, or
-    /// this time if it is longer. Beyond either limit, the server answers 400.
-    pub body_timeout: Duration,
-    /// The number of lines of a body that are read. Default: 100, the most that `phoenix.js` sends. The rest is
-    /// dropped, and the status is 408.
-    pub max_lines: usize,
-    /// How long a session may last. Default: 14 days. After that, the client gets a new one.
-    pub max_age: Duration,
-    /// Which origins may poll from a browser. Default: `None`, the same as for WebSockets. A page of another origin
-    /// may send cookies only if the check for WebSockets [lists it by name](CheckOrigin::List).
-    pub check_origin: Option<CheckOrigin>,
+    pub(crate) path: String,
+    pub(crate) window: Duration,
+    pub(crate) max_body_bytes: usize,
+    pub(crate) body_timeout: Duration,
+    pub(crate) max_lines: usize,
+    pub(crate) max_age: Duration,
+    pub(crate) check_origin: Option<CheckOrigin>,
 }
 
 impl Default for LongPollOptions {
@@ -79,37 +59,50 @@ impl LongPollOptions {
         Self::default()
     }
 
-    /// Sets the path segment after the mount's path.
+    /// Sets the path segment after the mount's path. Default: `/longpoll`.
     #[must_use]
     pub fn with_path(self, path: impl Into<String>) -> Self {
         Self { path: path.into(), ..self }
     }
 
-    /// Sets how long a poll waits for messages.
+    /// Sets how long a poll waits for messages, and how long a POST waits until its messages are accepted. Default: 10
+    /// s. After that, a poll returns the status 204. A POST returns 408, and its remaining messages are dropped. A POST
+    /// has to wait if too many messages for the client are queued; the client must poll them first.
+    ///
+    /// A session ends if the client sends no request for 1.5 times `window`. The client then has the same time again to
+    /// poll the session's last messages. After a large response, the server first waits as long as the response takes
+    /// at 2,000 bytes per second, but at most 5 min.
+    ///
+    /// Wingbeat's clients repeat a poll whose response was lost, by default after 20 s. So after each response, their
+    /// session lasts at least 2.5 times `window`, unless their next poll arrives.
     #[must_use]
     pub fn with_window(self, window: Duration) -> Self {
         Self { window, ..self }
     }
 
-    /// Sets how large a body may be, and how long the client may pause while it sends one.
+    /// Sets the largest body of a POST, and how long the client may pause while it sends one. Default: 8,000,000 bytes
+    /// and 15 s. The whole body may take 5 min, or `body_timeout` if that is longer. A POST that exceeds one of these
+    /// limits returns 400.
     #[must_use]
     pub fn with_body_limits(self, max_body_bytes: usize, body_timeout: Duration) -> Self {
         Self { max_body_bytes, body_timeout, ..self }
     }
 
-    /// Sets how many lines of a body are read.
+    /// Sets how many lines of a body the server reads. Default: 100, the most that `phoenix.js` sends. The server drops
+    /// further lines, and returns the status 408.
     #[must_use]
     pub fn with_max_lines(self, max_lines: usize) -> Self {
         Self { max_lines, ..self }
     }
 
-    /// Sets how long a session may last.
+    /// Sets how long a session may last. Default: 14 days. After that, the client gets a new one.
     #[must_use]
     pub fn with_max_age(self, max_age: Duration) -> Self {
         Self { max_age, ..self }
     }
 
-    /// Sets which origins may poll from a browser.
+    /// Sets which origins may poll from a browser. Default: the same as for WebSockets. A page of another origin may
+    /// send cookies only if the check for WebSockets [lists it by name](CheckOrigin::List).
     #[must_use]
     pub fn with_check_origin(self, check_origin: CheckOrigin) -> Self {
         Self { check_origin: Some(check_origin), ..self }

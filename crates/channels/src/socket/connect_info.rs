@@ -91,7 +91,7 @@ impl<A> ConnectInfo<A> {
     /// The header field `authorization`, such as `Bearer abc`. It is not verified yet.
     ///
     /// A page cannot set it for a WebSocket, but a browser adds `Basic` credentials by itself, also for a page of
-    /// another site. Only [`MountOptions::check_origin`](crate::MountOptions) keeps such pages out, so do not accept
+    /// another site. Only [the origin check](crate::MountOptions::with_check_origin) keeps such pages out, so do not accept
     /// these credentials on a mount that allows any origin.
     pub fn authorization(&self) -> Option<&str> {
         self.head.headers.get(AUTHORIZATION)?.to_str().ok()
@@ -101,7 +101,7 @@ impl<A> ConnectInfo<A> {
     /// server listens, see [`Endpoint::into_service`](crate::Endpoint::into_service). With long polling, this is the
     /// request that opens the session. Middleware that checks a login should also pass a [`LoginTime`].
     ///
-    /// If the middleware finds the user by a cookie, only [`MountOptions::check_origin`](crate::MountOptions) keeps
+    /// If the middleware finds the user by a cookie, only [the origin check](crate::MountOptions::with_check_origin) keeps
     /// pages of other sites out.
     pub fn extensions(&self) -> &http::Extensions {
         &self.head.extensions
@@ -135,7 +135,7 @@ impl<A> ConnectInfo<A> {
         headers.filter_map(|(name, value)| Some((name.as_str(), str::from_utf8(value.as_bytes()).ok()?)))
     }
 
-    /// The token that the client has sent outside the URL, if [`MountOptions::auth_token`](crate::MountOptions) allows
+    /// The token that the client has sent outside the URL, if [the mount](crate::MountOptions::with_auth_token) allows
     /// it. It is not verified yet.
     pub fn auth_token(&self) -> Option<&str> {
         self.auth_token.as_deref()

@@ -13,18 +13,12 @@ use crate::telemetry::{Telemetry, enabled, log_at};
 /// Fixed steps in which connections are closed when the server [drains](crate::Running::drain). The defaults are those of
 /// Phoenix; [`Drainer::default`] takes smaller steps.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct DrainOptions {
-    /// How many connections are closed at once, over all workers. Default: 10,000.
-    pub batch_size: usize,
-    /// The average time between two batches. It varies randomly by up to half. Default: 2 s.
-    pub batch_interval: Duration,
-    /// How long the mount's drain may take. Default: 30 s. If the server's drain has a shorter time, that time applies.
-    /// After half of the time, all remaining connections are closed at once.
-    pub shutdown: Duration,
-    /// The level at which each batch is logged. Default: the mount's level for connecting clients
-    /// ([`MountOptions::log`](crate::MountOptions::log)).
-    pub log: Option<Option<Level>>,
+    batch_size: usize,
+    batch_interval: Duration,
+    shutdown: Duration,
+    /// `None` stands for the level of the mount.
+    log: Option<Option<Level>>,
 }
 
 impl Default for DrainOptions {
@@ -39,19 +33,22 @@ impl Default for DrainOptions {
 }
 
 impl DrainOptions {
-    /// Sets how many connections are closed at once, and the time between two batches.
+    /// Sets how many connections are closed at once, over all workers, and the average time between two batches.
+    /// Default: 10,000 every 2 s. The time varies randomly by up to half.
     #[must_use]
     pub fn with_batches(self, batch_size: usize, batch_interval: Duration) -> Self {
         Self { batch_size, batch_interval, ..self }
     }
 
-    /// Sets how long the mount's drain may take.
+    /// Sets how long the mount's drain may take. Default: 30 s. If the server's drain has a shorter time, that time
+    /// applies. After half of the time, the server closes all remaining connections at once.
     #[must_use]
     pub fn with_shutdown(self, shutdown: Duration) -> Self {
         Self { shutdown, ..self }
     }
 
-    /// Sets at which level each batch is logged; `None` not at all.
+    /// Sets the level at which each batch is logged; `None` for not at all. Default: the level of
+    /// [`MountOptions::log`](crate::MountOptions::log).
     #[must_use]
     pub fn with_log(self, log: Option<Level>) -> Self {
         Self { log: Some(log), ..self }

@@ -19,7 +19,7 @@ pub use connect_info::ConnectInfo;
 pub use drainer::{DrainOptions, Drainer};
 pub use login_time::LoginTime;
 pub(crate) use options::DEFAULT_TIMEOUT;
-pub use options::{ErrorHandler, MountOptions};
+pub use options::MountOptions;
 pub(crate) use renewal::{KeptRequest, Renewal, Renewed, expiry_of};
 pub(crate) use routes::{JoinChannel, JoinFunction, JoinRaw, RouteTable};
 pub use routes::{RouteOptions, Routes};

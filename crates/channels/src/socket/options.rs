@@ -1,4 +1,4 @@
-//! Every setting and limit of a mount, with its default. The docs of the fields and `docs/guide/limits.md` repeat the
+//! Every setting and limit of a mount, with its default. The API docs and `docs/guide/limits.md` repeat the
 //! defaults.
 
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::refusal::Refusal;
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Creates the response to a refused connection.
-pub type ErrorHandler = Arc<dyn Fn(&Refusal) -> http::Response<Bytes> + Send + Sync>;
+type ErrorHandler = Arc<dyn Fn(&Refusal) -> http::Response<Bytes> + Send + Sync>;
 
 /// The options and limits of a mounted socket. If Phoenix has an option, too, it has the same name here.
 ///
@@ -40,8 +40,8 @@ pub type ErrorHandler = Arc<dyn Fn(&Refusal) -> http::Response<Bytes> + Send + S
 /// | Phoenix | here |
 /// |---|---|
 /// | `connect_info` | [`ConnectInfo`](crate::ConnectInfo) has all of it, and computes only what you ask for |
-/// | `serializer` | [`serializers`](Self::serializers) |
-/// | `deflate_options` | in [`compress`](Self::compress) |
+/// | `serializer` | [`with_serializer`](Self::with_serializer) |
+/// | `deflate_options` | the argument of [`with_compress`](Self::with_compress) |
 /// | `fullsweep_after`, `hibernate_after` | not needed: no garbage collection, and no process for an idle channel |
 /// | `active_n` | not needed: the worker reads all available input |
 /// | `partitions` | [`Config::threads`](crate::Config::with_threads): members are partitioned by worker |
@@ -49,51 +49,28 @@ pub type ErrorHandler = Arc<dyn Fn(&Refusal) -> http::Response<Bytes> + Send + S
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct MountOptions {
-    /// Whether clients can connect with WebSockets. Default: yes.
-    pub websocket: bool,
-    /// The path segment after the mount's path. Default: `/websocket`.
-    pub path: String,
-    /// The serializer for each protocol version; the first match wins. The client sends its version as the parameter
-    /// `vsn`; without it, the version is 1.0.0. Default: [`V1Json`] for `~> 1.0.0`, [`V2Json`] for `~> 2.0.0`.
-    pub serializers: Vec<(Arc<dyn Serializer>, String)>,
-    /// Which origins may connect from a browser. Default: [`CheckOrigin::SameHost`].
-    pub check_origin: CheckOrigin,
-    /// Whether a request needs the parameter `_csrf_token` to use its session, see
-    /// [`with_session`](Self::with_session). Default: yes.
-    pub check_csrf: bool,
-    /// Whether clients may send a token as a subprotocol. Browsers cannot send header fields with an upgrade, and a
-    /// token in the URL ends up in logs. Default: no.
-    pub auth_token: bool,
-    /// The supported subprotocols. The server selects the first one that the client offers, too. It refuses a client
-    /// that offers only other subprotocols, but accepts a client that offers none. Default: `None`, the server ignores
-    /// the offer.
-    pub subprotocols: Option<Vec<String>>,
+    pub(crate) websocket: bool,
+    pub(crate) path: String,
+    pub(crate) serializers: Vec<(Arc<dyn Serializer>, String)>,
+    pub(crate) check_origin: CheckOrigin,
+    pub(crate) check_csrf: bool,
+    pub(crate) auth_token: bool,
+    pub(crate) subprotocols: Option<Vec<String>>,
     /// How long a client may be silent before the server closes the connection with 1002; `None` for no limit. Default:
     /// 60 s.
     pub timeout: Option<Duration>,
     /// The largest frame, and the largest message, in bytes. Default: 10,000,000. For a larger one, the server closes
     /// the connection with 1009.
     pub max_frame_size: usize,
-    /// Whether the server checks that text is UTF-8 before it decodes the JSON. If it is not, the server closes the
-    /// connection with 1007. Default: yes. Without the check, such text is a malformed message, see
-    /// [`max_malformed`](Self::max_malformed).
-    pub validate_utf8: bool,
+    pub(crate) validate_utf8: bool,
     /// How many malformed messages of one client get the error `malformed message` as the reply. The next one closes
     /// the connection: with 1011 if the limit is 0, otherwise with 1008. Default: 0, as in Phoenix.
     pub max_malformed: u32,
-    /// Whether the server replies `error` to a push that the channel cannot parse. Default: no, such a push ends the
-    /// channel with `phx_error`, as in Phoenix.
-    ///
-    /// The reply has the `reason` "invalid payload" or "unknown event", a `field` such as `card.text`, and a `message`.
-    /// With this option, a refusal that comes from a [`PayloadError`](crate::PayloadError) also names the field, for
-    /// example after `payload.parse()?` in `join`.
-    pub tells_payload_errors: bool,
+    pub(crate) tells_payload_errors: bool,
     /// How many channels one client may have at once. Default: 100. A further join is refused with the reason `too many
     /// channels joined`.
     pub max_channels_per_transport: usize,
-    /// How many [subscriptions](crate::Context::subscribe) a channel may have. Two subscriptions to the same topic
-    /// count twice. Default: 100.
-    pub max_subscriptions: usize,
+    pub(crate) max_subscriptions: usize,
     /// How many messages may wait for a channel while a callback runs. Beyond it, the client gets the error `busy`, and
     /// its later messages run without the refused one. One `phx_leave` may wait in addition. Default: `usize::MAX`; the
     /// server then slows the client down, see [`max_waiting_bytes`](Self::max_waiting_bytes).
@@ -114,13 +91,8 @@ pub struct MountOptions {
     /// without heartbeats, it lasts at most 5 s. The server then ends the channel whose waiting messages take the most
     /// memory, with `phx_error`, and reads again.
     pub max_waiting_bytes: usize,
-    /// How often clients may connect, join and push. Default: `None`, the endpoint's
-    /// [`Config::rate_limits`](crate::Config::rate_limits).
-    pub rate_limits: Option<RateLimits>,
-    /// How many connections may have the same [`Socket::id`](crate::Socket::id) at once, on this node. Default: `None`,
-    /// no limit, because an id may be one person or a whole company. A further connection is refused with the status
-    /// 429.
-    pub max_connections_per_id: Option<usize>,
+    pub(crate) rate_limits: Option<RateLimits>,
+    pub(crate) max_connections_per_id: Option<usize>,
     /// How long `join` may take. Default: 30 s. Beyond it, the client gets the error `join timeout`.
     pub join_timeout: Duration,
     /// How long a waiting callback may continue when its channel has to end. Default: 5 s. Then it is dropped at its
@@ -144,31 +116,21 @@ pub struct MountOptions {
     /// - The queue is so full that the server pauses reading for too long.
     /// - The input budget overflows, and this client has the longest queue.
     pub shutdown_grace: Duration,
-    /// How messages are compressed if the client offers it. Default: `None`, no compression. A broadcast is compressed
-    /// once for all clients that get it.
-    pub compress: Option<DeflateConfig>,
-    /// The options for long polling, for clients whose network blocks WebSockets. Default: `None`, no long polling.
-    pub longpoll: Option<LongPollOptions>,
-    /// Creates the response to a connection that was refused with a payload. Default: the status of the [`Refusal`],
-    /// without a body.
-    pub error_handler: Option<ErrorHandler>,
-    /// Whether the server accepts a refused connection, and closes it at once with the reason. The close code is 4000
-    /// plus the [status](Refusal::status), such as 4403. A page in a browser can read the reason of a Close, but
-    /// neither the status nor the body of a failed upgrade. Default: no. A client that asks, as Wingbeat's clients do,
-    /// then learns of a 401 or 403 from the close code 3003, without a reason.
-    pub tells_refusals: bool,
+    pub(crate) compress: Option<DeflateConfig>,
+    pub(crate) longpoll: Option<LongPollOptions>,
+    pub(crate) error_handler: Option<ErrorHandler>,
+    pub(crate) tells_refusals: bool,
     /// The level at which connecting and refused clients are logged. Default: info. `None`: not at all.
     /// A refused renewal is logged at info, unless this level is more severe or `None`.
     pub log: Option<Level>,
-    /// The level at which requests to this mount are logged, with masked secrets. Default: `None`, not at all.
-    pub transport_log: Option<Level>,
-    /// How the connections of this mount are closed when the server drains. Default: [`Drainer::default`].
-    pub drainer: Drainer,
+    pub(crate) transport_log: Option<Level>,
+    pub(crate) drainer: Drainer,
     /// Whether the mount serves server-sent events, see [`with_sse`](Self::with_sse). Default: no.
     pub(crate) sse: bool,
     /// Whether a client that asks to get a rejection as a Close frame also gets the reason. Default: no.
     pub(crate) has_public_reasons: bool,
-    /// Whether every channel takes a `reauth` that the server has not asked for. Default: no.
+    /// Whether clients may send `reauth` on every channel. Default: no, because a channel that does not expect this event
+    /// gets it in `handle_in`, and may crash or broadcast its token.
     pub(crate) renews_channels: bool,
     /// Whether the channels handle `phx_presence`. Default: no, the server replies with an error.
     pub(crate) takes_presence_states: bool,
@@ -226,48 +188,57 @@ impl MountOptions {
         Self::default()
     }
 
-    /// Sets the path segment after the mount's path.
+    /// Sets the path segment after the mount's path. Default: `/websocket`.
     #[must_use]
     pub fn with_path(self, path: impl Into<String>) -> Self {
         Self { path: path.into(), ..self }
     }
 
-    /// Adds a serializer after the existing ones: `with_serializer(Msgpack, "~> 3.0.0")`. A requirement is `~> 3.0.0`
-    /// (3.0.x), `~> 3.0` (3.x), `>= 3.0.0` or `3.0.0`. With any other, the endpoint does not start.
+    /// Adds a serializer after the existing ones: `with_serializer(Msgpack, "~> 3.0.0")`. The client sends its protocol
+    /// version as the `vsn` parameter, or has version 1.0.0, and gets the first serializer that matches. Default:
+    /// [`V1Json`] for `~> 1.0.0`, and [`V2Json`] for `~> 2.0.0`.
+    ///
+    /// A requirement is `~> 3.0.0` (3.0.x), `~> 3.0` (3.x), `>= 3.0.0` or `3.0.0`. With any other, the endpoint does
+    /// not start.
     #[must_use]
     pub fn with_serializer(mut self, serializer: impl Serializer, requirement: impl Into<String>) -> Self {
         self.serializers.push((Arc::new(serializer), requirement.into()));
         self
     }
 
-    /// Replaces all serializers.
+    /// Replaces all [serializers](Self::with_serializer), including the default ones.
     #[must_use]
     pub fn with_serializers(self, serializers: impl IntoIterator<Item = (Arc<dyn Serializer>, String)>) -> Self {
         Self { serializers: serializers.into_iter().collect(), ..self }
     }
 
-    /// Sets which origins may connect from a browser.
+    /// Sets which origins may connect from a browser. Default: [`CheckOrigin::SameHost`].
     #[must_use]
     pub fn with_check_origin(self, check_origin: CheckOrigin) -> Self {
         Self { check_origin, ..self }
     }
 
-    /// Sets whether a request needs a `_csrf_token` to use its session. Without this check, and with
-    /// [`CheckOrigin::Any`], any page could act for a logged-in user, so such an endpoint does not start.
+    /// Sets whether a request needs the `_csrf_token` parameter to use its [session](Self::with_session). Default: yes.
+    /// Without this check, and with [`CheckOrigin::Any`], any page could act for a logged-in user, so such an endpoint
+    /// does not start.
     #[must_use]
     pub fn with_check_csrf(self, check_csrf: bool) -> Self {
         Self { check_csrf, ..self }
     }
 
-    /// Sets whether clients may send a token as a subprotocol, as phoenix.js does with its `authToken`.
-    /// [`ConnectInfo::auth_token`](crate::ConnectInfo::auth_token) returns it. The server then selects the subprotocol
-    /// `phoenix`. If this is off and a client sends such a token, the server ignores the token and logs a warning.
+    /// Sets whether clients may send a token as a subprotocol, as phoenix.js does with its `authToken`. Default: no.
+    /// This is useful because browsers cannot send headers with an upgrade, and a token in the URL ends up in logs.
+    ///
+    /// [`ConnectInfo::auth_token`](crate::ConnectInfo::auth_token) returns the token, and the server selects the
+    /// `phoenix` subprotocol. If this option is off, the server ignores such a token and logs a warning.
     #[must_use]
     pub fn with_auth_token(self, auth_token: bool) -> Self {
         Self { auth_token, ..self }
     }
 
-    /// Sets the supported subprotocols, the preferred one first.
+    /// Sets the supported subprotocols, the preferred one first. The server selects the first one that the client also
+    /// offers. It rejects a client that offers only other subprotocols, but accepts a client that offers none. By
+    /// default, the server ignores the offer.
     #[must_use]
     pub fn with_subprotocols(self, subprotocols: impl IntoIterator<Item = impl Into<String>>) -> Self {
         Self { subprotocols: Some(subprotocols.into_iter().map(Into::into).collect()), ..self }
@@ -277,7 +248,7 @@ impl MountOptions {
     /// [`ConnectInfo::session`](crate::ConnectInfo::session) returns its result.
     ///
     /// Browsers send cookies even if a page of another site opens the connection. So with
-    /// [`check_csrf`](Self::check_csrf) the hook runs only if there is a token, and has to compare it with the token of
+    /// the [CSRF check](Self::with_check_csrf), the hook runs only if there is a token, and has to compare it with the token of
     /// the session, which only your own pages know.
     #[must_use]
     pub fn with_session<T: Send + Sync + 'static>(
@@ -295,13 +266,13 @@ impl MountOptions {
         self
     }
 
-    /// Sets whether clients can connect with WebSockets.
+    /// Sets whether clients can connect with WebSockets. Default: yes.
     #[must_use]
     pub fn with_websocket(self, websocket: bool) -> Self {
         Self { websocket, ..self }
     }
 
-    /// Enables long polling, for clients whose network blocks WebSockets.
+    /// Enables long polling, for clients whose network blocks WebSockets. Default: off.
     #[must_use]
     pub fn with_longpoll(self, longpoll: LongPollOptions) -> Self {
         Self { longpoll: Some(longpoll), ..self }
@@ -333,7 +304,9 @@ impl MountOptions {
         Self { max_frame_size, ..self }
     }
 
-    /// Sets whether the server checks that text is UTF-8.
+    /// Sets whether the server checks that text is UTF-8 before it decodes the JSON. Default: yes, and invalid text
+    /// closes the connection with 1007. Without the check, such text counts as a [malformed
+    /// message](Self::max_malformed).
     #[must_use]
     pub fn with_validate_utf8(self, validate_utf8: bool) -> Self {
         Self { validate_utf8, ..self }
@@ -345,7 +318,8 @@ impl MountOptions {
         Self { max_malformed, ..self }
     }
 
-    /// Compresses messages if the client offers it.
+    /// Compresses messages if the client offers compression. Default: off. A broadcast is compressed once for all
+    /// clients that receive it.
     #[must_use]
     pub fn with_compress(self, compress: DeflateConfig) -> Self {
         Self { compress: Some(compress), ..self }
@@ -357,7 +331,8 @@ impl MountOptions {
         Self { max_channels_per_transport, ..self }
     }
 
-    /// Sets how many subscriptions a channel may have.
+    /// Sets how many [subscriptions](crate::Context::subscribe) a channel may have. Default: 100. Two subscriptions to
+    /// the same topic count twice.
     #[must_use]
     pub fn with_max_subscriptions(self, max_subscriptions: usize) -> Self {
         Self { max_subscriptions, ..self }
@@ -381,13 +356,15 @@ impl MountOptions {
         Self { max_waiting_bytes, ..self }
     }
 
-    /// Sets how often clients of this mount may connect, join and push.
+    /// Sets how often clients of this mount may connect, join and push. Default: the [limits of the
+    /// endpoint](crate::Config::with_rate_limits).
     #[must_use]
     pub fn with_rate_limits(self, rate_limits: RateLimits) -> Self {
         Self { rate_limits: Some(rate_limits), ..self }
     }
 
-    /// Sets how many connections may have the same socket id.
+    /// Sets how many connections on this node may have the same [`Socket::id`](crate::Socket::id). The server rejects
+    /// further connections with 429. Default: `None`, no limit, because an id may be one person or a whole company.
     #[must_use]
     pub fn with_max_connections_per_id(self, max_connections_per_id: impl Into<Option<usize>>) -> Self {
         Self { max_connections_per_id: max_connections_per_id.into(), ..self }
@@ -405,8 +382,8 @@ impl MountOptions {
         Self { shutdown_grace, ..self }
     }
 
-    /// Sets the response to connections that were refused with a payload. Pages in a browser cannot read its status or
-    /// body, but other clients can.
+    /// Sets the response to connections that were rejected with a payload. Default: the status of the [`Refusal`],
+    /// without a body. Pages in a browser cannot read the status or the body, but other clients can.
     #[must_use]
     pub fn with_error_handler(
         self,
@@ -415,43 +392,29 @@ impl MountOptions {
         Self { error_handler: Some(Arc::new(handler)), ..self }
     }
 
-    /// Sets whether a refused connection is accepted and then closed at once, so that a page in a browser can read the
-    /// reason.
+    /// Sets whether the server accepts a rejected connection, and immediately closes it with the reason. A page in a
+    /// browser can read the reason of a Close frame, but neither the status nor the body of a failed upgrade. The close
+    /// code is 4000 plus the [status](Refusal::status), such as 4403.
+    ///
+    /// Default: no. A client that asks, as Wingbeat's clients do, then gets the close code 3003 for a 401 or 403,
+    /// without a reason.
     #[must_use]
     pub fn with_told_refusals(self, tells_refusals: bool) -> Self {
         Self { tells_refusals, ..self }
     }
 
-    /// Gives the reason to a client that asks to get a rejection as a Close frame. This is a hook for the standalone
-    /// server, whose reasons are public.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_public_reasons(self) -> Self {
-        Self { has_public_reasons: true, ..self }
-    }
-
-    /// Tells clients that they may send `reauth` on every channel. This is a hook for the standalone server. Other
-    /// channels may get that event in `handle_in`, and crash or broadcast its token.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_channel_renewals(self) -> Self {
-        Self { renews_channels: true, ..self }
-    }
-
-    /// Passes the `phx_presence` pushes of clients to `handle_in`. This is a hook for the standalone server.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_presence_states(self) -> Self {
-        Self { takes_presence_states: true, ..self }
-    }
-
-    /// Sets whether a payload of the wrong shape gets an `error` that names the field, instead of ending the channel.
+    /// Sets whether the server replies `error` to a push that the channel cannot parse. Default: no, such a push ends
+    /// the channel with `phx_error`, as in Phoenix.
+    ///
+    /// The reply has the `reason` "invalid payload" or "unknown event", a `field` such as `card.text`, and a `message`.
+    /// With this option, a refusal that comes from a [`PayloadError`](crate::PayloadError) also names the field, for
+    /// example after `payload.parse()?` in `join`.
     #[must_use]
     pub fn with_payload_errors(self, tells_payload_errors: bool) -> Self {
         Self { tells_payload_errors, ..self }
     }
 
-    /// Sets how the connections of this mount are closed when the server drains.
+    /// Sets how the connections of this mount are closed when the server drains. Default: [`Drainer::default`].
     #[must_use]
     pub fn with_drainer(self, drainer: Drainer) -> Self {
         Self { drainer, ..self }
@@ -463,7 +426,7 @@ impl MountOptions {
         Self { log, ..self }
     }
 
-    /// Sets at which level requests are logged; `None` not at all.
+    /// Sets the level at which requests to this mount are logged, with masked secrets. Default: `None`, not at all.
     #[must_use]
     pub fn with_transport_log(self, transport_log: Option<Level>) -> Self {
         Self { transport_log, ..self }

@@ -38,7 +38,7 @@ impl<'a> SessionRequest<'a> {
     }
 
     /// The parameter `_csrf_token`. Compare it, in constant time, with the token of the session. `None` only if
-    /// [`MountOptions::check_csrf`](crate::MountOptions) is off.
+    /// [the CSRF check](crate::MountOptions::with_check_csrf) is off.
     pub fn csrf_token(&self) -> Option<&'a str> {
         self.csrf_token
     }

@@ -50,7 +50,7 @@ pub trait Observer: Send + Sync + 'static {
         let _ = terminate;
     }
 
-    /// A client has exceeded a rate limit, and was refused or [only counted](crate::RateLimits::dry_run).
+    /// A client has exceeded a rate limit, and was refused or [only counted](crate::RateLimits::with_dry_run).
     fn handle_limit(&self, limit: &ObservedLimit<'_>) {
         let _ = limit;
     }

@@ -101,7 +101,7 @@ figures! {
     dropped,
     /// Connects, joins and messages that were refused or dropped because of a rate limit.
     rate_limited,
-    /// Connects, joins and messages beyond a rate limit that is [only counted](crate::RateLimits::dry_run).
+    /// Connects, joins and messages beyond a rate limit that is [only counted](crate::RateLimits::with_dry_run).
     would_limit,
     /// Messages about presences from other nodes that were ignored: they were invalid, came too fast, or came from a
     /// node with another number of shards.

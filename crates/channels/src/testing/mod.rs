@@ -55,7 +55,7 @@ mod macros;
 mod presence;
 mod query;
 mod recorder;
-mod socket;
+pub(crate) mod socket;
 #[cfg_attr(not(feature = "typescript"), path = "no_types.rs")]
 mod types;
 

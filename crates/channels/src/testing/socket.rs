@@ -172,12 +172,6 @@ impl TestSocket {
         sent.unwrap_or_else(|error| panic!("{text} cannot be sent: {error}"));
     }
 
-    /// The client's end of the connection, for the simulation of rooms, which reads all messages in their order.
-    #[doc(hidden)]
-    pub fn __memory_client(&self) -> &MemoryClient {
-        &self.0.client
-    }
-
     /// The code with which the server has closed the connection; `None` if the client has not got a Close yet.
     pub fn close_code(&self) -> Option<CloseCode> {
         self.0.client.closed().map(|frame| frame.code())
@@ -206,6 +200,11 @@ impl TestSocket {
             panic!("channels have not terminated within {CLOSE:?}: {:?}", client.joined.borrow());
         }
     }
+}
+
+/// The client's end of the connection of `socket`, for tests that read all messages in their order.
+pub fn memory_client(socket: &TestSocket) -> &MemoryClient {
+    &socket.0.client
 }
 
 /// Whether the client may still receive messages: `Closed` once its connection has closed.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use wingbeat_channels::hooks::memory_client;
 use wingbeat_channels::testing::{TestChannel, assert_push, assert_reply, refute_push};
 use wingbeat_channels::{AskError, Config, MountOptions, Reason, Reply};
 use wingbeat_transport::{CloseCode, Drain};
@@ -32,7 +33,7 @@ impl Scene {
             "room's kick" => self.app.recipient.lock().as_ref().unwrap().end(&Reason::Kicked),
             "logout" => handle.disconnect("user").unwrap(),
             "drain" => drop(tokio::join!(self.endpoint.drain(Drain::default()), self.socket.closed())),
-            "close" => self.socket.__memory_client().close(CloseCode::NORMAL, ""),
+            "close" => memory_client(&self.socket).close(CloseCode::NORMAL, ""),
             _ => return self.endpoint.run(tokio::time::sleep(super::app::LIFETIME)).await,
         }
         assert!(begun.elapsed() < Duration::from_secs(1), "{ending} took {:?}", begun.elapsed());

@@ -10,6 +10,7 @@ use std::task::{self, Poll, Waker};
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use wingbeat_channels::hooks::memory_client;
 use wingbeat_channels::testing::{TestChannel, TestEndpoint, TestSocket, assert_push};
 use wingbeat_channels::{Ask, Config, MountOptions};
 use wingbeat_transport::OwnedMessage;
@@ -65,7 +66,7 @@ impl Scene {
     /// All messages that have come and that the kit has not read, in their order.
     async fn messages(&self) -> Vec<Value> {
         self.settle().await;
-        let next = || match self.socket.__memory_client().poll_recv(&mut task::Context::from_waker(Waker::noop())) {
+        let next = || match memory_client(&self.socket).poll_recv(&mut task::Context::from_waker(Waker::noop())) {
             Poll::Ready(Some(OwnedMessage::Text(text))) => Some(serde_json::from_str(&text).unwrap()),
             _ => None,
         };

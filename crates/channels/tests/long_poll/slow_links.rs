@@ -5,9 +5,11 @@ use super::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
+const DEFAULT_WINDOW: Duration = Duration::from_secs(10);
+
 /// A session with the default window, which has received the first response with these broadcasts of 100 kB.
 fn receiving(broadcasts: usize) -> (TestServer, Clock, Poller, usize) {
-    let (server, clock) = serve_paused(LongPollOptions::new().window);
+    let (server, clock) = serve_paused(DEFAULT_WINDOW);
     let poller = Poller::open(server.running.local_addr(), SOCKET);
     poller.join("room:a");
     for _ in 0..broadcasts {
@@ -37,7 +39,7 @@ fn after_the_next_poll_silence_ends_the_session_as_usual() {
 
 /// A session of a client that counts messages. The client has polled the reply to its join.
 fn counting() -> (TestServer, Clock, Poller) {
-    let (server, clock) = serve_paused(LongPollOptions::new().window);
+    let (server, clock) = serve_paused(DEFAULT_WINDOW);
     let poller = Poller::open(server.running.local_addr(), SOCKET);
     assert_eq!(poller.post(r#"["1","1","room:a","phx_join",{}]"#), 200);
     assert_eq!(poller.poll_with("&_wingbeat_cursor=0").messages().len(), 1);
@@ -106,7 +108,7 @@ fn a_client_can_push_while_it_receives_a_response() {
 
 /// Begins a POST with a heartbeat, and sends its first `bytes` one by one, each after 9 s. The client does not poll.
 fn trickle(bytes: usize) -> (TestServer, Clock, Poller, TcpStream) {
-    let (server, clock) = serve_paused(LongPollOptions::new().window);
+    let (server, clock) = serve_paused(DEFAULT_WINDOW);
     let poller = Poller::open(server.running.local_addr(), SOCKET);
     let mut post = poller.hold_post(&format!("content-length: {}", HEARTBEAT.len()), "");
     for byte in HEARTBEAT.bytes().take(bytes) {

@@ -69,8 +69,8 @@ impl Channel for Slow {
 fn endpoint(notes: &Notes) -> Endpoint<Notes> {
     let mut config = Config::new();
     config.transport.max_inbox_commands = 64;
-    let mut options = MountOptions::new().with_shutdown_grace(3600 * SECOND);
-    (options.rate_limits, options.timeout) = (Some(RateLimits::none()), None);
+    let options =
+        MountOptions::new().with_shutdown_grace(3600 * SECOND).with_rate_limits(RateLimits::none()).with_timeout(None);
     let endpoint = Endpoint::new(config).with_state(notes.clone()).socket_with::<User>("/socket", options);
     endpoint.with_presence("*", PresenceOptions::new().with_linger(3600 * SECOND))
 }

@@ -93,9 +93,17 @@ fn limits_count_streams_and_make_the_client_try_again() {
             "topic=a",
             "too many connections from this address",
         ),
-        (|it| it.options.max_connections_per_id = Some(1), "topic=a", "too many connections"),
-        (|it| it.config.rate_limits = rates().with_connects(Rate::per_minute(1)), "topic=a", "rate_limited"),
-        (|it| it.config.rate_limits = rates().with_joins(Rate::per_minute(1)), "topic=a&topic=b", "rate_limited"),
+        (|it| it.options = it.options.clone().with_max_connections_per_id(1), "topic=a", "too many connections"),
+        (
+            |it| it.config = it.config.clone().with_rate_limits(rates().with_connects(Rate::per_minute(1))),
+            "topic=a",
+            "rate_limited",
+        ),
+        (
+            |it| it.config = it.config.clone().with_rate_limits(rates().with_joins(Rate::per_minute(1))),
+            "topic=a&topic=b",
+            "rate_limited",
+        ),
     ];
     for (change, query, reason) in cases {
         let site = Site::with(Way::Http11, change);
@@ -138,7 +146,7 @@ fn the_status_waits_for_a_slow_join_but_not_beyond_the_first_comment() {
 #[test]
 fn only_allowed_origins_get_a_stream_or_a_preflight() {
     let allowed = CheckOrigin::List(vec!["https://good.example".parse().unwrap()]);
-    let site = Site::with(Way::Http11, |setup| setup.options.check_origin = allowed);
+    let site = Site::with(Way::Http11, |setup| setup.options = setup.options.clone().with_check_origin(allowed));
     for (origin, status) in [("https://good.example", 200), ("https://bad.example", 403)] {
         assert_eq!(site.open_with("topic=a", &format!("Origin: {origin}\r\n")).status, status);
         let more = format!("Origin: {origin}\r\nAccess-Control-Request-Headers: authorization,last-event-id\r\n");
@@ -152,7 +160,7 @@ fn only_allowed_origins_get_a_stream_or_a_preflight() {
 fn a_page_of_another_origin_that_sends_no_origin_is_refused_unless_any_origin_is_allowed() {
     let list = CheckOrigin::List(vec!["https://good.example".parse().unwrap()]);
     for (check, foreign) in [(list, 403), (CheckOrigin::Any, 200)] {
-        let site = Site::with(Way::Http11, |setup| setup.options.check_origin = check);
+        let site = Site::with(Way::Http11, |setup| setup.options = setup.options.clone().with_check_origin(check));
         for (from, status) in [("cross-site", foreign), ("same-site", foreign), ("same-origin", 200), ("none", 200)] {
             let more = format!("Sec-Fetch-Site: {from}\r\n");
             assert_eq!(site.open_with("topic=a", &more).status, status, "{from}");

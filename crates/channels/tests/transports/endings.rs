@@ -56,11 +56,13 @@ pub(crate) fn cases() -> Vec<Case> {
         |name, expected, change, act| Case::new(name, expected, move |over| end_connection(over, change, act));
     let few_refusals = |setup: &mut Setup| {
         let once = Rate::per_minute(1);
-        setup.options.rate_limits = Some(RateLimits::none().with_messages(once).with_refusals(once));
+        setup.options =
+            setup.options.clone().with_rate_limits(RateLimits::none().with_messages(once).with_refusals(once));
     };
     let impatient = |setup: &mut Setup| {
         setup.options.timeout = Some(Duration::from_secs(1));
-        setup.options.longpoll = Some(LongPollOptions::new().with_window(Duration::from_millis(700)));
+        setup.options =
+            setup.options.clone().with_longpoll(LongPollOptions::new().with_window(Duration::from_millis(700)));
     };
     vec![
         channel("phx_leave", "left; phx_close"),

@@ -16,9 +16,8 @@ const PUSHES: usize = 5;
 /// gets if it connects again meanwhile.
 fn close_after_pushes(transport: Transport) -> String {
     let site = Site::start(|Setup { options, .. }| {
-        options.shutdown_grace = GRACE;
-        options.max_connections_per_id = Some(1);
-        options.longpoll = Some(LongPollOptions::new().with_window(Duration::from_secs(2)));
+        let longpoll = LongPollOptions::new().with_window(Duration::from_secs(2));
+        *options = options.clone().with_shutdown_grace(GRACE).with_max_connections_per_id(1).with_longpoll(longpoll);
     });
     let clock = site.running.clock();
     let mut ada = site.enter(transport, "ada");

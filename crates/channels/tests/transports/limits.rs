@@ -48,10 +48,11 @@ pub(crate) fn cases() -> Vec<Case> {
         (&[("limited", "phx_join"), ("limited", "ping")], &[("picky", "phx_join"), ("picky", "ping")]);
     vec![
         case("joins", "rate_limited; limit joins; 10 rate limited", &[], join, |setup| {
-            setup.options.rate_limits = Some(RateLimits::none().with_joins(Rate::per_minute(1)));
+            setup.options = setup.options.clone().with_rate_limits(RateLimits::none().with_joins(Rate::per_minute(1)));
         }),
         case("messages", "rate_limited; limit messages; 10 rate limited", &[], ping, |setup| {
-            setup.options.rate_limits = Some(RateLimits::none().with_messages(Rate::per_minute(1)));
+            setup.options =
+                setup.options.clone().with_rate_limits(RateLimits::none().with_messages(Rate::per_minute(1)));
         }),
         case("pushes to a topic", "rate_limited; limit topic; 10 rate limited", limited, limited[1], |_| {}),
         case("pushes of an event", "rate_limited; limit event; 10 rate limited", picky, picky[1], |_| {}),

@@ -58,7 +58,8 @@ pub(crate) fn cases() -> Vec<Case> {
     };
     let undecided = |setup: &mut Setup| {
         setup.config.transport.handshake_timeout = TIMEOUT;
-        setup.options.longpoll = Some(LongPollOptions::new().with_window(Duration::from_millis(10)));
+        setup.options =
+            setup.options.clone().with_longpoll(LongPollOptions::new().with_window(Duration::from_millis(10)));
     };
     vec![
         limit("all connections", "503 with Retry-After; limit connections; 0 connects; 0 other lines", |setup| {
@@ -68,10 +69,11 @@ pub(crate) fn cases() -> Vec<Case> {
             setup.config.transport.max_connections_per_address = Some(1);
         }),
         limit("connections of an id", "429; limit connections_per_id; 10 connects; 10 other lines", |setup| {
-            setup.options.max_connections_per_id = Some(1);
+            setup.options = setup.options.clone().with_max_connections_per_id(1);
         }),
         limit("new connections", "429 with Retry-After; limit connects; 0 connects; 0 other lines", |setup| {
-            setup.options.rate_limits = Some(RateLimits::none().with_connects(Rate::per_minute(1)));
+            setup.options =
+                setup.options.clone().with_rate_limits(RateLimits::none().with_connects(Rate::per_minute(1)));
         }),
         Case::new("connect takes too long", "503; limit -; 0 connects; 0 other lines", move |over| {
             attempt(over, undecided, "name=undecided", "")
