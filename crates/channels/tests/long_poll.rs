@@ -581,25 +581,20 @@ fn the_application_does_not_get_the_params_of_the_long_poll_client() {
     assert_eq!(poller.poll_with("&_wingbeat_cursor=0").messages(), [ok("1", "room:whoami", whoami)]);
 }
 
-/// In `1d4bedf9`, `wingbeat-channels-client` needs responses whose messages are all strings. These are its requests.
+/// Wingbeat's clients take a string for text only if the response says that binary messages are objects.
 #[test]
-fn ch_l9_the_first_rust_client_gets_only_strings() {
+fn ch_l9_a_client_with_a_cursor_is_told_that_binary_messages_are_objects() {
     let server = serve(LONG);
-    let address = server.running.local_addr();
-    let answer_to = |target: &str| Answer::of(&ask(address, &get(target, "accept: application/json\r\n")));
-    let opened = answer_to(SOCKET);
-    assert_eq!((opened.status(), opened.body.get("cursor")), (410, None));
-    let poller = Poller { address, path: SOCKET.into(), token: opened.token().replace('.', "%2E") };
+    let poller = Poller::open(server.running.local_addr(), SOCKET);
+    poller.join("room:a");
     let push = [&[0, 1, 1, 6, 4], "12room:aecho".as_bytes(), &[0, 255]].concat();
-    let lines = format!("{}\n{}", r#"["1","1","room:a","phx_join",{}]"#, STANDARD.encode(push));
-    assert_eq!(poller.post(&lines), 200);
-    let answer = answer_to(&format!("{}&_wingbeat_cursor=0", poller.target()));
+    assert_eq!(poller.post(&STANDARD.encode(push)), 200);
     let reply = [&[1, 1, 1, 6, 2], "12room:aok".as_bytes(), &[0, 255]].concat();
-    assert_eq!(answer.messages(), [ok("1", "room:a", "{}"), STANDARD.encode(&reply)]);
-    assert_eq!((answer.status(), &answer.body["cursor"], answer.body.get("binary")), (200, &json!(2), None));
-    // A client that supports marked binary messages gets them, and the response says so.
-    let answer = answer_to(&format!("{}&_wingbeat_cursor=1&_wingbeat_binary=object", poller.target()));
-    assert_eq!((answer.binary(), &answer.body["binary"]), (reply, &json!("object")));
+    for query in ["&_wingbeat_cursor=1&_wingbeat_binary=object", "&_wingbeat_cursor=1"] {
+        let answer = poller.poll_with(query);
+        assert_eq!(answer.binary(), reply, "{query}");
+        assert_eq!(answer.body["binary"], "object", "{query}");
+    }
 }
 
 /// Without a cursor, messages count as received when they were written. If the client disconnects before, it gets them

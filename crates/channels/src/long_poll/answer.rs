@@ -11,7 +11,7 @@ use serde::{Serialize, Serializer};
 use wingbeat_transport::hooks::ServerMemory;
 use wingbeat_transport::mount::ResponseBody;
 
-use super::encoder::{MessageEncoder, PIECE_BYTES};
+use super::encoder::{MessageEncoder, PIECE_BYTES, encoded_bytes};
 use super::session::PollSession;
 use crate::over_http::cors::{JSON, Response, bare};
 
@@ -39,10 +39,9 @@ impl Serialize for PollStatus {
 /// The response to a poll. The fields have Phoenix's order.
 #[derive(Serialize)]
 pub(super) struct PollResponse<'a> {
-    /// How the response encodes binary messages. Only clients that have selected an encoding with `_wingbeat_binary`
-    /// get this field.
+    /// Tells a client with a cursor that binary messages are objects, so that every string is a text message.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) binary: Option<&'a str>,
+    pub(super) binary: Option<&'static str>,
     /// How many messages the session has sent so far. Only clients that confirm messages with the query parameter
     /// `_wingbeat_cursor` get this field.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -66,11 +65,10 @@ impl PollResponse<'_> {
         let closing_bracket = piece.iter().position(|byte| *byte == b']').expect("the end of the messages");
         let end = piece.split_off(closing_bracket);
 
-        let marks_bytes = self.binary.is_some() || self.cursor.is_none();
-        let mut encoder = MessageEncoder::new(marks_bytes);
+        let mut encoder = MessageEncoder::default();
         // A comma follows each message but the last.
         let sizes =
-            numbers.clone().filter_map(|number| session.with_message(number, |message| encoder.measure(message) + 1));
+            numbers.clone().filter_map(|number| session.with_message(number, |message| encoded_bytes(message) + 1));
         let bytes = piece.len() + sizes.sum::<usize>() - 1 + end.len();
 
         with_json(ResponseBody::in_pieces(bytes, move || {

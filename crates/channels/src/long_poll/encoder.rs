@@ -9,32 +9,17 @@ use wingbeat_transport::hooks::SharedMessage;
 /// How much of a message is encoded at a time. It is a multiple of 3, so that pieces of base64 need no padding.
 pub(super) const PIECE_BYTES: usize = 12 << 10;
 
-/// Text messages become strings. Binary messages become `{"binary": "<base64>"}` if `marks_bytes` is set. Otherwise
-/// they become strings of base64, for clients that decode every string that does not begin like JSON.
+/// Text messages become strings. Binary messages become `{"binary": "<base64>"}`.
+#[derive(Default)]
 pub(super) struct MessageEncoder {
-    marks_bytes: bool,
     /// How much of the current message is encoded.
     offset: usize,
 }
 
 impl MessageEncoder {
-    pub(super) fn new(marks_bytes: bool) -> Self {
-        Self { marks_bytes, offset: 0 }
-    }
-
-    /// The size of the encoded `message`.
-    pub(super) fn measure(&self, message: &SharedMessage) -> usize {
-        let [start, end] = self.delimiters(message);
-        let content = match message.beginning() {
-            Message::Text(text) => escaped_bytes(text.as_bytes()) + message.measure_rest(escaped_bytes),
-            Message::Binary(_) => message.bytes().div_ceil(3) * 4,
-        };
-        start.len() + content + end.len()
-    }
-
     /// Appends the next piece of `message` to `output`. Returns whether the message is complete.
     pub(super) fn encode(&mut self, message: &SharedMessage, output: &mut Vec<u8>) -> bool {
-        let [start, end] = self.delimiters(message);
+        let [start, end] = delimiters(message);
         if self.offset == 0 {
             output.extend_from_slice(start.as_bytes());
         }
@@ -61,12 +46,22 @@ impl MessageEncoder {
         self.offset = if is_complete { 0 } else { until };
         is_complete
     }
+}
 
-    fn delimiters(&self, message: &SharedMessage) -> [&'static str; 2] {
-        match message.beginning() {
-            Message::Binary(_) if self.marks_bytes => [r#"{"binary":""#, r#""}"#],
-            _ => ["\"", "\""],
-        }
+/// The size of the encoded `message`.
+pub(super) fn encoded_bytes(message: &SharedMessage) -> usize {
+    let [start, end] = delimiters(message);
+    let content = match message.beginning() {
+        Message::Text(text) => escaped_bytes(text.as_bytes()) + message.measure_rest(escaped_bytes),
+        Message::Binary(_) => message.bytes().div_ceil(3) * 4,
+    };
+    start.len() + content + end.len()
+}
+
+fn delimiters(message: &SharedMessage) -> [&'static str; 2] {
+    match message.beginning() {
+        Message::Text(_) => ["\"", "\""],
+        Message::Binary(_) => [r#"{"binary":""#, r#""}"#],
     }
 }
 
@@ -98,17 +93,16 @@ mod tests {
         for bytes in [0, 1, 2, PIECE_BYTES - 1, PIECE_BYTES, PIECE_BYTES + 1, 3 * PIECE_BYTES + 2] {
             let text: String = "\"é\\\n\u{1}😀x".chars().cycle().take(bytes).collect();
             let data: Vec<_> = (0..bytes).map(|at| at as u8).collect();
-            for (expected, message, marks_bytes) in [
-                (json!(text), OwnedMessage::Text(text.clone()), true),
-                (json!({ "binary": STANDARD.encode(&data) }), OwnedMessage::Binary(data.clone()), true),
-                (json!(STANDARD.encode(&data)), OwnedMessage::Binary(data.clone()), false),
+            for (expected, message) in [
+                (json!(text), OwnedMessage::Text(text.clone())),
+                (json!({ "binary": STANDARD.encode(&data) }), OwnedMessage::Binary(data.clone())),
             ] {
                 let message = SharedMessage::from(message);
-                let mut encoder = MessageEncoder::new(marks_bytes);
+                let mut encoder = MessageEncoder::default();
                 let mut output = Vec::new();
                 while !encoder.encode(&message, &mut output) {}
                 assert!(output == expected.to_string().as_bytes(), "{bytes} bytes");
-                assert_eq!(encoder.measure(&message), output.len());
+                assert_eq!(encoded_bytes(&message), output.len());
             }
         }
     }

@@ -53,13 +53,9 @@ const TOKEN_HEADER: &str = "x-phoenix-longpoll-token";
 /// the application's own parameters.
 const CURSOR: &str = "_wingbeat_cursor";
 
-/// The query parameter in which clients that send [`CURSOR`] select how they get binary messages. The default is plain
-/// base64, which old versions of these clients expect. With the value [`OBJECT`], the response repeats that value in
-/// its field `binary`, and every string among its messages is a text message.
+/// The query parameter with which clients that send [`CURSOR`] ask for binary messages as `{"binary": "<base64>"}`.
+/// Every client gets this form, so the server only keeps the parameter from the application.
 const BINARY: &str = "_wingbeat_binary";
-
-/// The value of `BINARY` that selects binary messages in the form `{"binary": "<base64>"}`.
-const OBJECT: &str = "object";
 
 /// The query parameter that makes a URL unique if the session's token is in [`TOKEN_HEADER`].
 const NONCE: &str = "_wingbeat_nonce";
@@ -159,9 +155,8 @@ impl PollMountState {
             return Box::pin(self.open(request, params)).await;
         }
 
-        let binary = params.get(BINARY).filter(|form| *form == OBJECT);
         let polled = PollResponse {
-            binary,
+            binary: client_cursor.is_some().then_some("object"),
             cursor: client_cursor.is_some().then_some(batch.numbers.end),
             messages: [],
             status: if is_empty { PollStatus::Nothing } else { PollStatus::Ok },
