@@ -3,7 +3,6 @@
 
 use std::error::Error;
 use std::fmt;
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,7 +36,8 @@ pub struct Refusal {
     payload: Option<Payload>,
     kind: RefusalKind,
     retry_after: Option<Duration>,
-    source: Option<RefusalSource>,
+    /// The error from which the refusal was created.
+    source: Option<Arc<dyn Error + Send + Sync>>,
     user: Option<Arc<RefusedUser>>,
 }
 
@@ -49,20 +49,12 @@ struct RefusedUser {
     cause: Option<String>,
 }
 
-/// The error from which a refusal was created.
-#[derive(Clone, Debug)]
-struct RefusalSource(Arc<dyn Error + Send + Sync>);
-
-// The error is never changed, so a panic cannot leave it inconsistent. Without these two impls, a closure that holds a
-// refusal could not be passed to `catch_unwind`.
-impl UnwindSafe for RefusalSource {}
-impl RefUnwindSafe for RefusalSource {}
-
 /// Determines the HTTP status of a refused connection.
 #[derive(Clone, Copy, Debug, Default)]
 enum RefusalKind {
     #[default]
     Forbidden,
+    Revoked,
     Unauthorized,
     RateLimited,
     Internal,
@@ -85,8 +77,13 @@ impl Refusal {
     }
 
     /// Tells the client that another token may help.
-    pub(crate) fn stale_token(reason: &dyn fmt::Display) -> Self {
+    fn stale_token(reason: &dyn fmt::Display) -> Self {
         Self::with(json!({ "reason": reason.to_string(), "stale": "token" }))
+    }
+
+    /// The refusal of a token that a revocation covers.
+    pub(crate) fn revoked() -> Self {
+        Self { kind: RefusalKind::Revoked, ..Self::stale_token(&"token is revoked") }
     }
 
     /// A refusal with any payload, usually an object with a `reason`. If the payload cannot be serialized, the server
@@ -132,11 +129,7 @@ impl Refusal {
     /// assert_eq!(refusal.status(), 500);
     /// ```
     pub fn internal(error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
-        Self {
-            kind: RefusalKind::Internal,
-            source: Some(RefusalSource(error.into().into())),
-            ..Self::reason("internal error")
-        }
+        Self { kind: RefusalKind::Internal, source: Some(error.into().into()), ..Self::reason("internal error") }
     }
 
     /// As [`reason`](Self::reason), if the client cannot be checked at the moment and should try again: a connection
@@ -176,6 +169,12 @@ impl Refusal {
         self
     }
 
+    /// Whether [`check_revocation`](crate::EndpointHandle::check_revocation) has rejected the token as revoked, for
+    /// example after a logout. This is `false` for its other refusals.
+    pub fn is_revoked(&self) -> bool {
+        matches!(self.kind, RefusalKind::Revoked)
+    }
+
     /// After which time the client may try again, if that was set.
     pub fn retry_after(&self) -> Option<Duration> {
         self.retry_after
@@ -213,7 +212,7 @@ impl Refusal {
     /// [`internal`](Self::internal), 503 for [`unavailable`](Self::unavailable).
     pub fn status(&self) -> StatusCode {
         match self.kind {
-            RefusalKind::Forbidden => StatusCode::FORBIDDEN,
+            RefusalKind::Forbidden | RefusalKind::Revoked => StatusCode::FORBIDDEN,
             RefusalKind::Unauthorized => StatusCode::UNAUTHORIZED,
             RefusalKind::RateLimited => StatusCode::TOO_MANY_REQUESTS,
             RefusalKind::Internal => StatusCode::INTERNAL_SERVER_ERROR,
@@ -240,7 +239,7 @@ impl Refusal {
         if matches!(self.kind, RefusalKind::Internal) {
             return self;
         }
-        let error = self.source.as_ref().and_then(|RefusalSource(source)| source.downcast_ref::<PayloadError>());
+        let error = self.source.as_ref().and_then(|source| source.downcast_ref::<PayloadError>());
         match error {
             Some(error) => Self { payload: error.explain().into_payload().ok(), ..self },
             None => self,
@@ -250,7 +249,7 @@ impl Refusal {
     /// Logs the internal error behind this refusal, if there is one. `what` is the callback that has failed, and `of`
     /// is the type that it belongs to.
     pub(crate) fn log(&self, what: &'static str, of: &'static str, topic: Option<&str>) {
-        let Some(RefusalSource(source)) = &self.source else { return };
+        let Some(source) = &self.source else { return };
         let error = match source.downcast_ref::<PayloadError>() {
             Some(error) => error.outline(),
             None => Sentence(&**source).to_string(),
@@ -292,7 +291,7 @@ impl From<TokenError> for Refusal {
 
 impl Error for Refusal {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
-        self.source.as_ref().map(|RefusalSource(source)| &**source as &(dyn Error + 'static))
+        self.source.as_ref().map(|source| &**source as &(dyn Error + 'static))
     }
 }
 
@@ -301,7 +300,7 @@ impl Error for Refusal {
 /// [`MountOptions::with_payload_errors`](crate::MountOptions::with_payload_errors).
 impl From<PayloadError> for Refusal {
     fn from(error: PayloadError) -> Self {
-        Self { source: Some(RefusalSource(Arc::new(error))), ..Self::reason("invalid payload") }
+        Self { source: Some(Arc::new(error)), ..Self::reason("invalid payload") }
     }
 }
 
@@ -353,6 +352,22 @@ mod tests {
             let refusal = Refusal::from(error);
             assert_eq!((refusal.to_string().as_str(), refusal.status().as_u16()), (reason, status));
             assert_eq!(refusal.source().map(ToString::to_string).as_deref(), source);
+        }
+    }
+
+    #[test]
+    fn only_a_revocation_counts_as_revoked() {
+        let revoked = Refusal::revoked().with_socket_id("users:7");
+        assert_eq!(
+            revoked.payload().and_then(Payload::as_json),
+            Some(r#"{"reason":"token is revoked","stale":"token"}"#)
+        );
+        assert_eq!(revoked.status(), 403);
+        assert!(revoked.with_retry_after(Duration::from_secs(1)).is_revoked());
+        for other in
+            [Refusal::reason("token is revoked"), TokenError::Expired.into(), Refusal::unavailable("not ready")]
+        {
+            assert!(!other.is_revoked(), "{other}");
         }
     }
 

@@ -28,7 +28,7 @@ pub(crate) async fn check(endpoint: &EndpointHandle, token: &str) -> Result<Char
     let login = Character::identify(endpoint.tokens(), token).map_err(|error| SessionError::Other(error.into()))?;
     match endpoint.check_revocation(&login.data.socket_id(), Some(login.signed_at)).await {
         Ok(()) => Character::verify(endpoint.tokens(), token).map_err(|error| SessionError::Other(error.into())),
-        Err(refusal) if refusal.to_string() == "token is revoked" => Err(SessionError::LoggedOut(refusal)),
+        Err(refusal) if refusal.is_revoked() => Err(SessionError::LoggedOut(refusal)),
         Err(refusal) => Err(SessionError::Other(refusal)),
     }
 }

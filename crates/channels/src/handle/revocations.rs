@@ -21,9 +21,9 @@ impl EndpointHandle {
     /// waits only while the node reads the old entries of the shared log.
     ///
     /// # Errors
-    /// `id` was revoked, and `issued_at` is earlier or `None`: the refusal has the reason `token is revoked`. If the
-    /// token may have been signed just after the revocation, within the same second, the refusal also says [when to
-    /// try](Refusal::retry_after) a new one.
+    /// `id` was revoked, and `issued_at` is earlier or `None`: the refusal has the reason `token is revoked`, and
+    /// [`Refusal::is_revoked`] returns `true`. If the token may have been signed just after the revocation, within the
+    /// same second, the refusal also says [when to try](Refusal::retry_after) a new one.
     ///
     /// Once the revocation has expired, the reason for an earlier `issued_at` is `token has expired`. The node keeps
     /// only a summary of expired revocations, so after thousands of them, it also rejects some other users' tokens of
@@ -66,7 +66,7 @@ impl EndpointHandle {
             let advice = issued_at.is_none().then_some("give tokens an iat: without it, new tokens are revoked, too");
             log_throttled!(info, socket_id, advice, "refused a token: the token is revoked");
             let wait = issued_at.and_then(|issued_at| histories.feed().retry_token_after(id, issued_at, now));
-            let refusal = Refusal::stale_token(&"token is revoked").with_socket_id(id);
+            let refusal = Refusal::revoked().with_socket_id(id);
             return Err(match wait {
                 Some(wait) => refusal.with_retry_after(wait),
                 None => refusal,
