@@ -7,7 +7,8 @@ use wingbeat::prelude::*;
 
 use crate::{api, server};
 
-/// As [`Server::start`](crate::Server::start), but catches no signals.
+/// Serves `endpoint` with the page, the login and the probes, and with the HTTP API if one of `api_keys` is not empty.
+/// Unlike a [`Server`](crate::Server), it catches no signals.
 ///
 /// # Errors
 /// The secret or a key is invalid, or the server cannot listen.

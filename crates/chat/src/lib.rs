@@ -20,7 +20,7 @@ use wingbeat::prelude::*;
 use wingbeat::{History, LongPollOptions};
 
 use character::CharacterSocket;
-pub use server::{Server, readiness};
+pub use server::Server;
 
 /// How long a presence stays after its connection has ended. If the client returns within this time, for example after
 /// a reload of the page, the other members do not see it leave.

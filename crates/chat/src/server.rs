@@ -21,36 +21,14 @@ pub struct Server {
 }
 
 impl Server {
-    /// Serves `endpoint` with the page, the login, `/ready` and `/live`. If one of `api_keys` is not empty, it also
-    /// serves the HTTP API at `/api`. Call it in a runtime of tokio.
+    /// Serves `endpoint` with the page, the login, `/ready` and `/live`. If [`ApiOptions::from_env`] finds a key, it also
+    /// serves the HTTP API at `/api`. Call it in a tokio runtime.
     ///
     /// # Errors
     /// The secret or a key is invalid, or the server cannot listen.
-    pub fn start(endpoint: Endpoint, api_keys: &[&str]) -> Result<Self, Error> {
-        Self::start_with_api(endpoint, api::with_keys(api_keys))
-    }
-
-    /// As [`start`](Self::start), with the keys that [`ApiOptions::from_env`] reads.
-    ///
-    /// # Errors
-    /// As [`start`](Self::start).
     pub fn start_from_env(endpoint: Endpoint) -> Result<Self, Error> {
-        Self::start_with_api(endpoint, api::from_env())
-    }
-
-    fn start_with_api(endpoint: Endpoint, api: Option<ApiOptions>) -> Result<Self, Error> {
         let signals = catch_signals()?;
-        let running = start_chat(endpoint, api)?;
-        Ok(Self { running, signals })
-    }
-
-    /// As [`start`](Self::start), with the routes of `app` instead of the page and the login.
-    ///
-    /// # Errors
-    /// As [`start`](Self::start).
-    pub fn start_with(app: Router, endpoint: Endpoint, api_keys: &[&str]) -> Result<Self, Error> {
-        let signals = catch_signals()?;
-        let running = start_app(app, endpoint, api::with_keys(api_keys))?;
+        let running = start_chat(endpoint, api::from_env())?;
         Ok(Self { running, signals })
     }
 
@@ -78,11 +56,6 @@ impl Server {
             running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::ZERO).await;
         }
     }
-}
-
-/// The same as [`EndpointHandle::probes`].
-pub fn readiness(handle: EndpointHandle) -> Router {
-    handle.probes()
 }
 
 /// Call this before the first client can connect, so that a signal always closes the connections in an orderly way.
