@@ -1,5 +1,7 @@
 //! The hooks for the other crates of Wingbeat. Applications must not use them: they may change in any release.
 
+mod settings;
+
 use std::any::Any;
 use std::borrow::Cow;
 use std::sync::{Arc, Weak};
@@ -9,10 +11,11 @@ use wingbeat_base::{ExpiryTime, warn_throttled};
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 use wingbeat_transport::SendError;
 pub use wingbeat_transport::hooks::{QueueAccount, QueueCharge, ServerMemory};
-use wingbeat_transport::listen::ListenAddress;
 use wingbeat_transport::observer::Redaction;
 
-use crate::api::ApiOptions;
+pub use self::settings::{
+    check_secret, count_api_keys, describe_rate_limits, listen_address, standalone_mount_options,
+};
 use crate::channel::{Channel, ChannelCommand, ChannelExpiry, Context, ExpiryPlan, Reply};
 pub use crate::channel::{ForwardedOutcome, PushForwarder};
 pub use crate::cluster::{
@@ -20,7 +23,6 @@ pub use crate::cluster::{
     SharedPresences,
 };
 use crate::cluster::{Envelope, Inbound, Subsystem};
-use crate::config::Config;
 use crate::delivery::{Broadcast, Position, SubscriberId};
 use crate::endpoint::Endpoint;
 pub use crate::endpoint::assets::BUNDLE as CLIENT_BUNDLE;
@@ -30,7 +32,7 @@ pub use crate::history::log_entry;
 pub use crate::pubsub::sending::LogConfirmation;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
-use crate::socket::{MountOptions, TypedClient, story};
+use crate::socket::{TypedClient, story};
 pub use crate::telemetry::note_broker_delay;
 use crate::telemetry::{PeerIp, client_span};
 #[cfg(feature = "testing")]
@@ -38,7 +40,6 @@ pub use crate::testing::expect::{Wanted, assert_message, matches_json, refute_me
 #[cfg(feature = "testing")]
 pub use crate::testing::socket::memory_client;
 pub use crate::times::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, ROOMS_GONE_AFTER, ROOMS_HEARTBEAT};
-use crate::token::{SecretError, Tokens};
 pub use crate::worker::Recipient;
 pub use crate::worker::post::job as post_job;
 use crate::worker::{CheckedUpTo, deliver_change, post};
@@ -170,52 +171,6 @@ pub fn subscriber_id<C: Channel>(cx: &Context<C>) -> SubscriberId {
 /// this before the start. The API accepts a revocation for one topic only if all nodes have declared this.
 pub fn enforce_topic_revocations(endpoint: &EndpointHandle) {
     endpoint.pubsub().enforce_topic_revocations();
-}
-
-/// The default options for the socket of the standalone server. Unlike an application's, its rejections have public
-/// reasons, and all its channels handle `reauth` and `phx_presence`.
-#[must_use]
-pub fn standalone_mount_options() -> MountOptions {
-    MountOptions { has_public_reasons: true, renews_channels: true, takes_presence_states: true, ..MountOptions::new() }
-}
-
-/// Checks the secret of `config`, if it has one, without starting an endpoint.
-///
-/// # Errors
-/// The secret is too short.
-pub fn check_secret(config: &Config) -> Result<(), SecretError> {
-    if let Some(secret) = &config.secret_key_base {
-        Tokens::new(secret.clone())?;
-    }
-    Ok(())
-}
-
-/// Checks and counts the keys of `options`, without starting an endpoint.
-///
-/// # Errors
-/// A key is invalid. The text says why.
-pub fn count_api_keys(options: &ApiOptions) -> Result<usize, String> {
-    options.check_keys()
-}
-
-/// Describes the rate limits of `config` in one line, for the summary of the settings.
-#[must_use]
-pub fn describe_rate_limits(config: &Config) -> String {
-    let limits = &config.rate_limits;
-    let rates = [
-        ("connects", limits.connects),
-        ("joins", limits.joins),
-        ("messages", limits.messages),
-        ("refusals", limits.refusals),
-        ("API", limits.api_calls),
-    ];
-    let rates = rates.map(|(name, rate)| rate.map_or_else(|| format!("{name} off"), |rate| format!("{name} {rate}")));
-    format!("rates{}: {}", if limits.dry_run { ", only logged" } else { "" }, rates.join(", "))
-}
-
-/// The address of the endpoint's first listener.
-pub fn listen_address(endpoint: &Endpoint) -> &ListenAddress {
-    &endpoint.address
 }
 
 /// Whether a token of `user` gives no right in `topic`. The token must have passed
