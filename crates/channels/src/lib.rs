@@ -105,12 +105,9 @@ pub use history::History;
 pub use limits::{Limit, Rate, RateError, RateLimits};
 pub use long_poll::LongPollOptions;
 pub use params::{Param, Params, ParamsError};
-pub use presence::{
-    PhxRef, Presence, PresenceDiff, PresenceMode, PresenceOptions, Presences, ReplicationOptions,
-    ReplicationOptionsError, TrackError, Tracked, Tracker,
-};
+pub use presence::{Presence, PresenceOptions, TrackError, Tracked};
 pub use pubsub::{
-    Adapter, Broadcast, BroadcastError, Delivery, Intercepted, Lagged, SubscribeError, Subscription, TopicCount, View,
+    Adapter, Broadcast, BroadcastError, Delivery, Intercepted, Lagged, SubscribeError, Subscription, View,
 };
 pub use reason::Reason;
 pub use refusal::Refusal;
@@ -125,6 +122,5 @@ pub use tracing::Level;
 pub use wingbeat_phoenix::{IntoPayload, Msgpack, Payload, PayloadError, RawEvent, Serializer, Topic, V1Json, V2Json};
 pub use wingbeat_token as token;
 pub use wingbeat_transport::options::{CheckOrigin, OriginPattern};
-pub use wingbeat_transport::service::NotFound;
 pub use wingbeat_transport::workers::ConnectionId;
 pub use wingbeat_transport::{DeflateConfig, not_found};

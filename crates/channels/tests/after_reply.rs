@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::time::sleep;
+use wingbeat_channels::presence::Presences;
 use wingbeat_channels::testing::{TestChannel, TestEndpoint, TestSocket, assert_push, assert_reply, refute_push};
 use wingbeat_channels::{
     BroadcastError, Channel, Config, ConnectInfo, Context, Endpoint, Joined, Outcome, Params, Payload, Presence,
-    PresenceOptions, Presences, RawEvent, Refusal, Routes, Socket, Topic, TrackError, not_found,
+    PresenceOptions, RawEvent, Refusal, Routes, Socket, Topic, TrackError, not_found,
 };
 
 use crate::support::{Client, Started};

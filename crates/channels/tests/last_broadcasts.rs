@@ -7,11 +7,12 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
+use wingbeat_channels::presence::ReplicationOptions;
 use wingbeat_channels::pubsub::{Adapter, Hub, HubNode};
 use wingbeat_channels::testing::TestEndpoint;
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, Joined, Outcome, Params, Payload, RawEvent, Reason, Refusal,
-    ReplicationOptions, Routes, Running, Socket, Subscription, Topic, not_found,
+    Routes, Running, Socket, Subscription, Topic, not_found,
 };
 use wingbeat_testkit::PATIENCE;
 use wingbeat_transport::Drain;

@@ -11,14 +11,14 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
-use wingbeat_channels::presence::{Listed, PresenceCount};
+use wingbeat_channels::presence::{Listed, PresenceCount, PresenceDiff, Presences, Tracker};
 use wingbeat_channels::pubsub::Hub;
 use wingbeat_channels::testing::{
     TestChannel, TestEndpoint, TestPresence, TestSocket, assert_push, assert_reply, refute_push,
 };
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Info, Joined, Outcome, Params, Payload, Presence,
-    PresenceDiff, PresenceOptions, Presences, Reason, Refusal, Reply, Routes, Socket, Topic, TrackError, Tracker,
+    PresenceOptions, Reason, Refusal, Reply, Routes, Socket, Topic, TrackError,
 };
 
 /// Longer than the default window, in which the server collects presence changes into one diff.

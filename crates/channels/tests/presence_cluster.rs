@@ -15,11 +15,10 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
+use wingbeat_channels::presence::ReplicationOptions;
 use wingbeat_channels::pubsub::{Adapter, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, Hub};
 use wingbeat_channels::testing::TestEndpoint;
-use wingbeat_channels::{
-    BroadcastError, Config, Endpoint, Error, Payload, ReplicationOptions, Subscription, Tracked, not_found,
-};
+use wingbeat_channels::{BroadcastError, Config, Endpoint, Error, Payload, Subscription, Tracked, not_found};
 
 use crate::support::faulty_adapter::{Call, FaultyAdapter};
 

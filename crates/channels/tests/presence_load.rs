@@ -8,12 +8,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
+use wingbeat_channels::presence::{PresenceDiff, Presences, Tracker};
 use wingbeat_channels::pubsub::Hub;
 use wingbeat_channels::testing::{TestChannel, TestEndpoint, TestPresence, assert_broadcast, assert_push};
 use wingbeat_channels::{
     Broadcast, Channel, Config, ConnectInfo, Context, DeflateConfig, Endpoint, Info, Joined, LongPollOptions,
-    MountOptions, Outcome, Params, Payload, Presence, PresenceDiff, PresenceOptions, Presences, RawEvent, Refusal,
-    Routes, Socket, Topic, Tracked, Tracker, not_found,
+    MountOptions, Outcome, Params, Payload, Presence, PresenceOptions, RawEvent, Refusal, Routes, Socket, Topic,
+    Tracked, not_found,
 };
 
 use crate::support::poller::Poller;

@@ -1,9 +1,9 @@
 //! Presences that linger while their node is replaced.
 
+use wingbeat_channels::presence::{PresenceDiff, Presences, Tracker};
 use wingbeat_channels::testing::TestSocket;
 use wingbeat_channels::{
-    Channel, ConnectInfo, Context, Joined, Outcome, Params, PresenceDiff, PresenceOptions, Presences, RawEvent,
-    Refusal, Routes, Socket, Topic, Tracker,
+    Channel, ConnectInfo, Context, Joined, Outcome, Params, PresenceOptions, RawEvent, Refusal, Routes, Socket, Topic,
 };
 use wingbeat_transport::Drain;
 
