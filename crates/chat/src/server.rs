@@ -21,8 +21,8 @@ pub struct Server {
 }
 
 impl Server {
-    /// Serves `endpoint` with the page, the login, `/ready` and `/live`. If [`ApiOptions::from_env`] finds a key, it also
-    /// serves the HTTP API at `/api`. Call it in a tokio runtime.
+    /// Serves `endpoint` with the page, the login, `/ready` and `/live`. If [`ApiOptions::from_env`] finds a key, it
+    /// also serves the HTTP API at `/api`. Call it in a tokio runtime.
     ///
     /// # Errors
     /// The secret or a key is invalid, or the server cannot listen.

@@ -48,8 +48,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     }
 
     /// Serves until Ctrl-C or SIGTERM. Then it [drains](Running::drain) for up to 30 s, which lets callbacks and
-    /// [tasks](crate::EndpointHandle::spawn) finish. A second signal cancels them. In both cases, the server may wait 1 s more
-    /// for the broker. To get the address or to choose the drain's time limit, use [`start`](Self::start) and
+    /// [tasks](crate::EndpointHandle::spawn) finish. A second signal cancels them. In both cases, the server may wait
+    /// 1 s more for the broker. To get the address or to choose the drain's time limit, use [`start`](Self::start) and
     /// [`Running::drain_at_signal`].
     ///
     /// ```

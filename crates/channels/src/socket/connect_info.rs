@@ -91,8 +91,8 @@ impl<A> ConnectInfo<A> {
     /// The header field `authorization`, such as `Bearer abc`. It is not verified yet.
     ///
     /// A page cannot set it for a WebSocket, but a browser adds `Basic` credentials by itself, also for a page of
-    /// another site. Only [the origin check](crate::MountOptions::with_check_origin) keeps such pages out, so do not accept
-    /// these credentials on a mount that allows any origin.
+    /// another site. Only [the origin check](crate::MountOptions::with_check_origin) keeps such pages out, so do not
+    /// accept these credentials on a mount that allows any origin.
     pub fn authorization(&self) -> Option<&str> {
         self.head.headers.get(AUTHORIZATION)?.to_str().ok()
     }
@@ -101,8 +101,8 @@ impl<A> ConnectInfo<A> {
     /// server listens, see [`Endpoint::into_service`](crate::Endpoint::into_service). With long polling, this is the
     /// request that opens the session. Middleware that checks a login should also pass a [`LoginTime`].
     ///
-    /// If the middleware finds the user by a cookie, only [the origin check](crate::MountOptions::with_check_origin) keeps
-    /// pages of other sites out.
+    /// If the middleware finds the user by a cookie, only [the origin check](crate::MountOptions::with_check_origin)
+    /// keeps pages of other sites out.
     pub fn extensions(&self) -> &http::Extensions {
         &self.head.extensions
     }

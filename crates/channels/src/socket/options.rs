@@ -129,8 +129,8 @@ pub struct MountOptions {
     pub(crate) sse: bool,
     /// Whether a client that asks to get a rejection as a Close frame also gets the reason. Default: no.
     pub(crate) has_public_reasons: bool,
-    /// Whether clients may send `reauth` on every channel. Default: no, because a channel that does not expect this event
-    /// gets it in `handle_in`, and may crash or broadcast its token.
+    /// Whether clients may send `reauth` on every channel. Default: no, because a channel that does not expect this
+    /// event gets it in `handle_in`, and may crash or broadcast its token.
     pub(crate) renews_channels: bool,
     /// Whether the channels handle `phx_presence`. Default: no, the server replies with an error.
     pub(crate) takes_presence_states: bool,
@@ -248,8 +248,8 @@ impl MountOptions {
     /// [`ConnectInfo::session`](crate::ConnectInfo::session) returns its result.
     ///
     /// Browsers send cookies even if a page of another site opens the connection. So with
-    /// the [CSRF check](Self::with_check_csrf), the hook runs only if there is a token, and has to compare it with the token of
-    /// the session, which only your own pages know.
+    /// the [CSRF check](Self::with_check_csrf), the hook runs only if there is a token, and has to compare it with the
+    /// token of the session, which only your own pages know.
     #[must_use]
     pub fn with_session<T: Send + Sync + 'static>(
         self,
