@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::Value;
 
 #[test]
-fn cargo_test_covers_the_core_libraries_and_names_the_others() {
+fn cargo_test_covers_the_protocols_and_names_the_other_crates() {
     let output =
         Command::new(env!("CARGO")).args(["metadata", "--no-deps", "--format-version=1"]).current_dir("../..").output();
     let metadata: Value = serde_json::from_slice(&output.unwrap().stdout).unwrap();
@@ -14,7 +14,8 @@ fn cargo_test_covers_the_core_libraries_and_names_the_others() {
     let crates = metadata["packages"].as_array().unwrap().iter().filter(|package| package["publish"].is_null());
     let left_out = crates.filter(|package| !tested.contains(&package["id"]));
     let names: Vec<_> = left_out.map(|package| package["name"].as_str().unwrap()).collect();
-    assert!(!names.contains(&"wingbeat") && !names.contains(&"wingbeat-channels"), "{names:?}");
+    assert!(!names.contains(&"wingbeat-websocket"), "{names:?}");
+    assert!(!names.contains(&"wingbeat-phoenix"), "{names:?}");
 
     // The harness would capture `eprintln!`.
     let advice = "To test them, add `--workspace` or `-p NAME`.";
