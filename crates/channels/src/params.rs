@@ -6,7 +6,7 @@
 
 use http::Uri;
 use serde::ser::{Serialize, SerializeMap, Serializer};
-use wingbeat_phoenix::from_utf8;
+use wingbeat_phoenix::hooks::from_utf8;
 use wingbeat_transport::mount::Request;
 use wingbeat_transport::observer::Redaction;
 

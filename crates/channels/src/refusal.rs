@@ -10,6 +10,7 @@ use http::header::RETRY_AFTER;
 use http::{HeaderValue, Response, StatusCode};
 use serde_json::json;
 use wingbeat_base::{Sentence, warn_throttled};
+use wingbeat_phoenix::hooks::explain;
 use wingbeat_phoenix::{IntoPayload, Payload, PayloadError};
 
 use crate::token::TokenError;
@@ -241,7 +242,7 @@ impl Refusal {
         }
         let error = self.source.as_ref().and_then(|source| source.downcast_ref::<PayloadError>());
         match error {
-            Some(error) => Self { payload: error.explain().into_payload().ok(), ..self },
+            Some(error) => Self { payload: explain(error).into_payload().ok(), ..self },
             None => self,
         }
     }

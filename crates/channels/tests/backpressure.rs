@@ -96,7 +96,7 @@ fn start() -> TestEndpoint {
 
 fn start_with_budget(input_bytes: usize) -> TestEndpoint {
     let mut config = Config::new();
-    config.transport.memory_bytes = 4 * input_bytes;
+    config.transport = config.transport.with_memory_bytes(4 * input_bytes);
     TestEndpoint::start(Endpoint::new(config).socket::<Anyone>("/socket"))
 }
 

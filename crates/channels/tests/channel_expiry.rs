@@ -75,7 +75,7 @@ async fn join(payload: Value) -> (TestSocket, TestChannel) {
     // Without a grace period, a channel whose callback waits ends right at its expiry.
     let options = MountOptions::new().with_timeout(None).with_shutdown_grace(Duration::ZERO);
     let mut config = Config::new();
-    config.transport.max_inbox_commands = MAX_INBOX_COMMANDS;
+    config.transport = config.transport.with_max_inbox_commands(MAX_INBOX_COMMANDS);
     let endpoint = Endpoint::new(config).socket_with::<Guest>("/", options);
     let socket = TestEndpoint::start(endpoint).connecting::<Guest>().await.expect("let in");
     let (_, channel) = socket.join("doc:1", payload).await.expect("joined");

@@ -10,7 +10,7 @@ const OK: &str = r#"{"response":{},"status":"ok"}"#;
 
 fn serve() -> StayServer {
     let mut config = Config::new();
-    config.transport.max_inbox_commands = 64;
+    config.transport = config.transport.with_max_inbox_commands(64);
     serve_stays_with(MountOptions::default(), config)
 }
 

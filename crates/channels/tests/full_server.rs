@@ -90,7 +90,7 @@ fn expect_refusals(address: SocketAddr) {
 
 #[test]
 fn joins_fill_half_of_the_memory_and_then_newcomers_are_told_to_try_again() {
-    let (running, _) = start(|config| config.memory_bytes = 256 << 10);
+    let (running, _) = start(|config| *config = config.clone().with_memory_bytes(256 << 10));
     let address = running.local_addr();
     let [mut member, mut greedy] = [(); 2].map(|()| Peer::open(address, PATH));
     join(&mut member, "news");
@@ -107,7 +107,7 @@ fn joins_fill_half_of_the_memory_and_then_newcomers_are_told_to_try_again() {
 
 #[test]
 fn refused_clients_keep_no_connection_and_leave_space_for_the_posts_of_sessions() {
-    let (running, _) = start(|config| config.memory_bytes = 2 << 20);
+    let (running, _) = start(|config| *config = config.clone().with_memory_bytes(2 << 20));
     let ask = |method: &str, token: &str| {
         let mut peer = Peer::connect(running.local_addr());
         let response =
@@ -128,7 +128,7 @@ fn refused_clients_keep_no_connection_and_leave_space_for_the_posts_of_sessions(
 
 #[test]
 fn idle_http_connections_leave_memory_for_websockets() {
-    let (running, _) = start(|config| config.memory_bytes = 4 << 20);
+    let (running, _) = start(|config| *config = config.clone().with_memory_bytes(4 << 20));
     let stay_idle = |_| {
         let mut peer = Peer::connect(running.local_addr());
         if peer.ask("GET /page HTTP/1.1\r\nHost: h\r\n\r\n").all("connection") == ["close"] {
@@ -155,7 +155,7 @@ fn a_loop_on_a_worker_notifies_20_000_inboxes_through_a_broker() {
 
 fn notify_20_000_inboxes(configure: fn(Endpoint) -> Endpoint) {
     let mut config = Config::new().with_listener(listener()).with_threads(1);
-    config.transport.memory_bytes = 256 << 20;
+    config.transport = config.transport.with_memory_bytes(256 << 20);
     let endpoint = configure(Endpoint::new(config).socket::<Anyone>("/socket").with_history("inbox:*", History::new()));
     let handle = endpoint.handle();
     let running = Started::in_real_time(endpoint.start(not_found()).expect("it starts"));
@@ -178,7 +178,9 @@ fn the_backend_has_a_reserve_of_connections_at_a_shared_port_and_at_its_own() {
     for has_own_port in [false, true] {
         let (running, _) = start(|config| {
             config.max_connections = 1;
-            config.listeners.extend(has_own_port.then(|| listener().with_exclusive_path("/api")));
+            if has_own_port {
+                *config = config.clone().with_listener(listener().with_exclusive_path("/api"));
+            }
         });
         let mut member = Peer::open(running.local_addr(), PATH);
         join(&mut member, "news");
@@ -202,10 +204,10 @@ fn a_full_server_that_reads_the_request_accepts_the_preflight_of_a_poll() {
 fn an_address_at_its_limit_still_reaches_the_api_and_the_routes() {
     for preamble in ["", "PROXY TCP4 192.0.2.1 192.0.2.2 1 2\r\n"] {
         let (running, _) = start(|config| {
-            config.max_connections_per_address = Some(1);
-            config.exempts_private_addresses = false;
+            *config = config.clone().with_max_connections_per_address(Some(1));
+            *config = config.clone().with_private_addresses_exempt(false);
             if !preamble.is_empty() {
-                config.listeners = vec![listener().with_proxy_protocol(Network::loopback())];
+                *config = config.clone().with_listeners([listener().with_proxy_protocol(Network::loopback())]);
             }
         });
         let connect = || {
@@ -231,8 +233,8 @@ fn an_address_at_its_limit_still_reaches_the_api_and_the_routes() {
 #[test]
 fn an_address_beyond_its_limit_holds_only_the_reserve_and_only_briefly() {
     let (running, _) = start(|config| {
-        config.max_connections_per_address = Some(1);
-        config.exempts_private_addresses = false;
+        *config = config.clone().with_max_connections_per_address(Some(1));
+        *config = config.clone().with_private_addresses_exempt(false);
     });
     let address = running.local_addr();
     let _member = Peer::open(address, PATH);
@@ -248,7 +250,7 @@ fn an_address_beyond_its_limit_holds_only_the_reserve_and_only_briefly() {
 
 #[test]
 fn an_inbox_is_full_by_its_bytes_and_still_takes_a_logout() {
-    let (running, handle) = start(|config| config.memory_bytes = 32 << 20);
+    let (running, handle) = start(|config| *config = config.clone().with_memory_bytes(32 << 20));
     let mut member = Peer::open(running.local_addr(), PATH);
     join(&mut member, "news");
     let (release, released) = mpsc::channel::<()>();
@@ -265,7 +267,7 @@ fn an_inbox_is_full_by_its_bytes_and_still_takes_a_logout() {
 
 #[test]
 fn a_broadcast_that_fills_an_inbox_alone_leaves_space_for_small_ones() {
-    let (running, handle) = start(|config| config.memory_bytes = 16 << 20);
+    let (running, handle) = start(|config| *config = config.clone().with_memory_bytes(16 << 20));
     let mut member = Peer::open(running.local_addr(), PATH);
     join(&mut member, "news");
     let (release, released) = mpsc::channel::<()>();

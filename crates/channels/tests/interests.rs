@@ -133,7 +133,7 @@ fn expect_counts(client: &mut Client, counts: RangeInclusive<u64>) {
 #[test]
 fn a_broadcast_wakes_a_worker_only_while_its_topic_has_a_member() {
     let mut config = Config::new().with_threads(4);
-    config.transport.max_inbox_commands = 1;
+    config.transport = config.transport.with_max_inbox_commands(1);
     let server = serve(config);
     let mut client = server.connect();
     for topic in [0, 2] {

@@ -136,7 +136,7 @@ async fn the_kit_flushes_even_if_a_task_never_ends() {
     let (begun, drain) = (Instant::now(), Drain::default());
     endpoint.drain(drain.clone()).await;
     assert!(has_heard_bye(&mut heard));
-    assert!(begun.elapsed() <= drain.within + Duration::from_secs(1), "{:?}", begun.elapsed());
+    assert!(begun.elapsed() <= drain.within() + Duration::from_secs(1), "{:?}", begun.elapsed());
 }
 
 #[tokio::test]

@@ -210,7 +210,7 @@ async fn clients_that_join_in_one_window_share_a_list_that_has_them_all() {
 #[tokio::test]
 async fn a_large_list_counts_once_towards_the_budget_whatever_the_join_refs() {
     let mut config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1).with_secret_key_base(SECRET);
-    (config.transport.output_budget_bytes, config.transport.send_buffer_bytes) = (Some(3 << 20), Some(16 << 10));
+    config.transport = config.transport.with_output_budget_bytes(3 << 20).with_send_buffer_bytes(Some(16 << 10));
     let options = MountOptions::default().with_compress(DeflateConfig::DEFAULT).with_longpoll(LongPollOptions::new());
     // The topic keeps its list for a window, however slow this test is.
     let presence = PresenceOptions::new().with_window(Duration::MAX);

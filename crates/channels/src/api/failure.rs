@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::header::{ACCEPT_ENCODING, ALLOW, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderName, HeaderValue, Method, Response, StatusCode};
 use serde_json::json;
-use wingbeat_transport::mount::{BodyError, ResponseBody};
+use wingbeat_transport::hooks::{BodyError, ResponseBody};
 
 use super::idempotency;
 use super::request::InvalidField;

@@ -38,8 +38,8 @@ use query::ApiQuery;
 use request::{ApiMessage, InvalidField, RevokeRequest};
 pub use revoking::RevokeError;
 use wingbeat_phoenix::Topic;
-use wingbeat_transport::mount::{HttpAnswer, HttpMount, Request, RequestBody, ResponseBody};
-use wingbeat_transport::workers::timeout;
+use wingbeat_transport::hooks::{HttpAnswer, HttpMount, RequestBody, ResponseBody, timeout};
+use wingbeat_transport::mount::Request;
 
 use crate::cluster::{AppendError, BatchMessage, ConfirmReceiver};
 use crate::handle::EndpointHandle;

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::json;
-use wingbeat_phoenix::{Topic, shorten};
-use wingbeat_transport::workers::timeout;
+use wingbeat_phoenix::Topic;
+use wingbeat_phoenix::hooks::shorten;
+use wingbeat_transport::hooks::timeout;
 
 use super::failure::ApiFailure;
 use super::query::ApiQuery;

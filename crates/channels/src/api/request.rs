@@ -11,8 +11,8 @@ use std::fmt;
 use serde::Deserialize;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
-use wingbeat_phoenix::hooks::{check_readable, scan_array, scan_object, scan_value};
-use wingbeat_phoenix::{events, from_json, from_utf8, shorten};
+use wingbeat_phoenix::events;
+use wingbeat_phoenix::hooks::{check_readable, from_json, from_utf8, scan_array, scan_object, scan_value, shorten};
 
 /// The most messages, topics, ids or revocations of a call. A whole batch fits into a client's output queue, which
 /// holds 1,024 messages by default.

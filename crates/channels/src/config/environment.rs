@@ -22,7 +22,7 @@ impl Config {
     /// | `WINGBEAT_LISTEN` | the address to listen on, such as `0.0.0.0:4000`, or `0.0.0.0` with the port of `PORT` |
     /// | `PORT` | the port to listen on, unless `WINGBEAT_LISTEN` has one |
     /// | `WINGBEAT_THREADS` | the number of workers |
-    /// | `WINGBEAT_MEMORY` | the [memory](wingbeat_transport::Config::memory_bytes) that the process may use, such as `512MiB` |
+    /// | `WINGBEAT_MEMORY` | the [memory](wingbeat_transport::Config::with_memory_bytes) that the process may use, such as `512MiB` |
     /// | `WINGBEAT_SHARED_LOG_SIZE` | the [space](Self::with_shared_log_bytes) for histories in the broker, such as `25MiB` |
     /// | `WINGBEAT_SEND_BUFFER_SIZE` | the kernel's [send buffer](wingbeat_transport::Config::send_buffer_bytes) for each connection, such as `128KiB` |
     /// | `WINGBEAT_SECRET`, `WINGBEAT_SECRET_FILE` | the secret that signs tokens, or the path of a file that has it |
@@ -69,7 +69,7 @@ impl Config {
             config.transport.listen = listen.map_err(|_| ConfigError::Value { name: "WINGBEAT_LISTEN", value })?;
         }
         if let Some(threads) = read::<std::num::NonZeroUsize>(&variable, "WINGBEAT_THREADS")? {
-            config.transport.threads = threads.get();
+            config.transport = config.transport.with_threads(threads.get());
         }
         if let Some(MemorySize::<MIN_MEMORY_BYTES>(bytes)) = read(&variable, "WINGBEAT_MEMORY")? {
             config.transport = config.transport.with_memory_bytes(bytes);
@@ -226,7 +226,7 @@ mod tests {
     fn the_memory_is_a_size() {
         let read = |value: &str| {
             let config = Config::from_variables(|name| (name == "WINGBEAT_MEMORY").then(|| value.into()));
-            config.map(|config| config.transport.memory_bytes >> 20)
+            config.map(|config| config.transport.memory_bytes() >> 20)
         };
         for (value, mib) in [("512MiB", 512), ("512Mi", 512), ("2 GiB", 2048), ("536870912", 512), ("512M", 488)] {
             assert_eq!(read(value), Ok(mib), "{value}");
@@ -283,7 +283,7 @@ mod tests {
         assert_eq!(limits(all), Ok(expected));
         let per_address = |variables| {
             let transport = read(variables).unwrap().transport;
-            (transport.max_connections, transport.max_connections_per_address, transport.exempts_private_addresses)
+            (transport.max_connections, transport.max_connections_per_address(), transport.exempts_private_addresses())
         };
         assert_eq!(per_address(&[]), (1_000_000, Some(10_000), true));
         let caps = &[("WINGBEAT_MAX_CONNECTIONS", "9"), ("WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS", "5")];

@@ -26,11 +26,10 @@ use crate::limits::RateLimits;
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Config {
-    /// Addresses, threads and the limits of the transport. The defaults are those of the transport, except that
-    /// [`max_connections_per_address`](transport::Config::max_connections_per_address) is 10,000, one hundredth of all
-    /// connections. This default exempts private addresses, because they usually belong to a proxy that is not
-    /// configured as trusted. To limit them, too, call
-    /// [`with_private_addresses_exempt(false)`](transport::Config::with_private_addresses_exempt).
+    /// Addresses, threads and the limits of the transport. The defaults are those of the transport, except that the
+    /// [limit per address](transport::Config::with_max_connections_per_address) is 10,000 connections, one hundredth of
+    /// the total. Private addresses are [exempt](transport::Config::with_private_addresses_exempt) from it, because
+    /// they usually belong to a proxy that is not configured as trusted.
     pub transport: transport::Config,
     pub(crate) rate_limits: RateLimits,
     pub(crate) secret_key_base: Option<String>,

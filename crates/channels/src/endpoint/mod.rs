@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use wingbeat_base::random_bytes;
-use wingbeat_phoenix::TopicPattern;
+use wingbeat_phoenix::hooks::TopicPattern;
 pub use wingbeat_transport::Running;
 use wingbeat_transport::listen::{ListenAddress, Listener};
 use wingbeat_transport::mount::{Accept, Request};
@@ -105,9 +105,9 @@ impl Endpoint {
             faults.push(error.into());
         }
 
-        let telemetry = Telemetry::new(config.transport.redaction.clone());
+        let telemetry = Telemetry::new(config.transport.redaction().clone());
         let address =
-            config.transport.listeners.first().map_or(ListenAddress::Tcp(config.transport.listen), Listener::address);
+            config.transport.listeners().first().map_or(ListenAddress::Tcp(config.transport.listen), Listener::address);
         let server = assets::mount(Server::new(config.transport));
         let shared = Arc::new(EndpointState {
             state: (),

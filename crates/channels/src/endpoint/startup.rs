@@ -2,9 +2,9 @@
 //! its leases before it starts, and a connection can come as soon as the workers run.
 
 use bytes::Bytes;
-use wingbeat_transport::service::{HttpService, Mounted};
 #[cfg(feature = "testing")]
-use wingbeat_transport::workers::LocalWorker;
+use wingbeat_transport::hooks::LocalWorker;
+use wingbeat_transport::service::{HttpService, Mounted};
 use wingbeat_transport::{Drain, Running};
 
 use super::Endpoint;
@@ -158,7 +158,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         }
 
         if self.has_secret && pubsub.cluster().is_some() {
-            Ok(Some(self.shared.handle.tokens().fingerprint()))
+            Ok(Some(wingbeat_token::hooks::fingerprint(self.shared.handle.tokens())))
         } else {
             Ok(None)
         }

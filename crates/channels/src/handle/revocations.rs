@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use wingbeat_base::log_throttled;
-use wingbeat_transport::workers::timeout;
+use wingbeat_transport::hooks::timeout;
 
 use super::EndpointHandle;
 use crate::history::TokenVerdict;

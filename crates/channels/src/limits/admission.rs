@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::Value;
 use wingbeat_base::LogThrottles;
-use wingbeat_phoenix::shorten;
+use wingbeat_phoenix::hooks::shorten;
 use wingbeat_transport::mount::Request;
 
 use super::connects::AddressLimiter;

@@ -8,8 +8,7 @@ use bytes::Bytes;
 use http::StatusCode;
 use http::header::{ACCESS_CONTROL_EXPOSE_HEADERS, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
 use serde::{Serialize, Serializer};
-use wingbeat_transport::hooks::ServerMemory;
-use wingbeat_transport::mount::ResponseBody;
+use wingbeat_transport::hooks::{ResponseBody, ServerMemory};
 
 use super::encoder::{MessageEncoder, PIECE_BYTES, encoded_bytes};
 use super::session::PollSession;

@@ -28,8 +28,8 @@ use http::{HeaderMap, Method, StatusCode};
 use http_body::Body as _;
 use tokio::time::Instant;
 use tracing::{Instrument as _, Span};
-use wingbeat_transport::hooks::note_limit;
-use wingbeat_transport::mount::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, refuse};
+use wingbeat_transport::hooks::{BodyError, HttpAnswer, HttpMount, RequestBody, note_limit};
+use wingbeat_transport::mount::{Request, refuse};
 
 use self::answer::{PollResponse, PollStatus};
 use self::batch::FrameError;

@@ -18,9 +18,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::MutexGuard as AsyncMutexGuard;
 use wingbeat_phoenix::Serializer;
-use wingbeat_transport::hooks::SharedMessage;
+use wingbeat_transport::hooks::{SharedMessage, timeout};
 use wingbeat_transport::in_memory::MemoryClient;
-use wingbeat_transport::workers::timeout;
 use wingbeat_transport::{Message, SendError};
 
 use super::answer::PollStatus;

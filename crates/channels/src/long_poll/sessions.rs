@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use wingbeat_base::random_bytes;
 use wingbeat_transport::hooks::note_limit;
 use wingbeat_transport::in_memory::{MemoryLimits, memory};
-use wingbeat_transport::mount::{Request, Upgrade};
+use wingbeat_transport::mount::Request;
 use wingbeat_transport::workers::OpenError;
 
 use super::handler::{PolledSocket, SessionHandler};
@@ -114,8 +114,7 @@ impl PollSessions {
             is_in_message: false,
             socket,
         });
-        let upgrade = Upgrade::without_handshake(handler, options).with_client_of(request);
-        request.workers.open(self.workers.next(request), upgrade, stream)?;
+        request.open_in_memory(self.workers.next(request), handler, options, stream)?;
         Ok(id)
     }
 

@@ -17,7 +17,8 @@ use bytes::Bytes;
 use http::request::Parts;
 use http::{Method, StatusCode, Version as HttpVersion};
 use wingbeat_base::LogThrottle;
-use wingbeat_phoenix::{Serializer, TopicPattern, Version};
+use wingbeat_phoenix::hooks::TopicPattern;
+use wingbeat_phoenix::{Serializer, Version};
 use wingbeat_transport::mount::{Answer, Handshake, Mount, Request, Upgrade};
 use wingbeat_transport::{Handler, SocketOptions};
 

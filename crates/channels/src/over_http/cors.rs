@@ -6,7 +6,7 @@ use http::header::{
     ACCESS_CONTROL_REQUEST_HEADERS, CACHE_CONTROL, VARY,
 };
 use http::{HeaderMap, HeaderValue, StatusCode};
-use wingbeat_transport::mount::ResponseBody;
+use wingbeat_transport::hooks::ResponseBody;
 
 pub(crate) type Response = http::Response<ResponseBody>;
 

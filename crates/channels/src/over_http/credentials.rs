@@ -6,7 +6,7 @@
 use http::header::{ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_ORIGIN, ORIGIN, VARY};
 use http::{HeaderValue, Method};
 use wingbeat_base::warn_throttled;
-use wingbeat_phoenix::shorten;
+use wingbeat_phoenix::hooks::shorten;
 use wingbeat_transport::mount::Request;
 use wingbeat_transport::options::CheckOrigin;
 

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Response, StatusCode};
-use wingbeat_transport::hooks::refuse_for_now;
+use wingbeat_transport::hooks::{refuse_for_now, timeout};
 use wingbeat_transport::mount::{Request, refuse};
-use wingbeat_transport::workers::{OpenError, WorkerId, timeout};
+use wingbeat_transport::workers::{OpenError, WorkerId};
 
 pub(crate) use self::opener::{AcceptedHandler, OpenFuture, Opener, SocketHooks};
 use crate::params::Params;
@@ -25,7 +25,7 @@ pub(crate) async fn accept(
     params: Params,
     within: Duration,
 ) -> Result<AcceptedHandler, Response<Bytes>> {
-    request.workers.check_limits(request).map_err(not_opened)?;
+    request.check_limits().map_err(not_opened)?;
     let too_slow = |_| refuse(StatusCode::SERVICE_UNAVAILABLE, "the request was not decided in time");
     timeout(within, opener.open(request, params)).await.map_err(too_slow)?
 }

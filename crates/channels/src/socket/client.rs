@@ -11,7 +11,8 @@ use tokio::time::Instant;
 use tracing::Span;
 use tracing::span::EnteredSpan;
 use wingbeat_base::LogThrottle;
-use wingbeat_phoenix::{Requirement, Serializer, shorten};
+use wingbeat_phoenix::hooks::shorten;
+use wingbeat_phoenix::{Requirement, Serializer};
 use wingbeat_transport::{ConnectionHandle, SocketOptions};
 
 use super::options::MountOptions;

@@ -60,9 +60,6 @@ impl DrainOptions {
 ///
 /// The default closes 100 connections about every 100 ms, or up to 500 if that lets it finish within 5 s. It closes
 /// still more if it would otherwise take more than half of the drain's time, or more than 15 s.
-///
-/// The trait [`wingbeat_transport::options::Drainer`] does the same job for a mount of the plain WebSocket server, while this
-/// struct is a ready-made setting for a mount of channels.
 #[derive(Clone)]
 pub struct Drainer {
     plan: Plan,
@@ -93,7 +90,7 @@ impl Drainer {
         socket: &'static str,
         log: Option<Level>,
         telemetry: &Arc<Telemetry>,
-    ) -> Arc<dyn wingbeat_transport::options::Drainer> {
+    ) -> Arc<dyn wingbeat_transport::hooks::Drainer> {
         let drainer = self.clone();
         let telemetry = telemetry.clone();
         Arc::new(MountDrainer { drainer, socket, log, planned_log: OnceLock::new(), telemetry })
@@ -102,8 +99,8 @@ impl Drainer {
 
 impl Default for Drainer {
     fn default() -> Self {
-        let Drain { batch, interval, .. } = Drain::default();
-        Self { has_growing_batches: true, ..Self::new(DrainOptions::default().with_batches(batch, interval)) }
+        let options = DrainOptions::default().with_batches(100, Duration::from_millis(100));
+        Self { has_growing_batches: true, ..Self::new(options) }
     }
 }
 
@@ -124,7 +121,7 @@ struct MountDrainer {
     telemetry: Arc<Telemetry>,
 }
 
-impl wingbeat_transport::options::Drainer for MountDrainer {
+impl wingbeat_transport::hooks::Drainer for MountDrainer {
     fn plan(&self, _: &Drain) -> Option<Drain> {
         let DrainOptions { batch_size, batch_interval, shutdown, log } = (self.drainer.plan)()?;
         self.planned_log.get_or_init(|| log);

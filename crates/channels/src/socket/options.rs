@@ -84,7 +84,7 @@ pub struct MountOptions {
     ///
     /// Default: `usize::MAX`. The server then refuses nothing, and slows the client down instead. It stops reading from
     /// the client while 16 MiB of that client's messages wait, or more than its share of the
-    /// [input budget](wingbeat_transport::Config::memory_bytes) while half of that is in use.
+    /// [input budget](wingbeat_transport::Config::with_memory_bytes) while half of that is in use.
     ///
     /// This pause also holds back the client's next heartbeat, so its length is limited. It lasts at most until three
     /// quarters of [`timeout`](Self::timeout) have passed since the last heartbeat. For long-poll clients and clients

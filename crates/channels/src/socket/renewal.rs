@@ -15,8 +15,8 @@ use serde::Deserialize;
 use serde_json::json;
 use tracing::Instrument as _;
 use wingbeat_phoenix::PayloadRef;
+use wingbeat_transport::hooks::timeout;
 use wingbeat_transport::mount::PathParams;
-use wingbeat_transport::workers::timeout;
 
 use super::{ConnectInfo, LoginTime, MountState, Socket, TypedClient};
 use crate::callback::catch;

@@ -6,7 +6,8 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use wingbeat_phoenix::{Message, TopicPattern};
+use wingbeat_phoenix::Message;
+use wingbeat_phoenix::hooks::TopicPattern;
 
 use super::Socket;
 #[cfg(feature = "typescript")]

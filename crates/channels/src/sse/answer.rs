@@ -7,8 +7,9 @@ use http::{HeaderValue, Method, StatusCode};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
-use wingbeat_phoenix::{Payload, from_json};
-use wingbeat_transport::mount::ResponseBody;
+use wingbeat_phoenix::Payload;
+use wingbeat_phoenix::hooks::from_json;
+use wingbeat_transport::hooks::ResponseBody;
 
 use super::block;
 use super::event_id::EventId;

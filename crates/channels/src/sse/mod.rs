@@ -22,8 +22,8 @@ use bytes::Bytes;
 use http::{Method, StatusCode};
 use tracing::Instrument as _;
 use wingbeat_transport::SocketOptions;
-use wingbeat_transport::hooks::ResponseSocketId;
-use wingbeat_transport::mount::{HttpAnswer, HttpMount, Request, RequestBody};
+use wingbeat_transport::hooks::{HttpAnswer, HttpMount, RequestBody, ResponseSocketId};
+use wingbeat_transport::mount::Request;
 
 use self::answer::StreamRefusal;
 use self::query::SseQuery;

@@ -2,7 +2,8 @@
 
 use http::HeaderValue;
 use serde_json::json;
-use wingbeat_phoenix::{events, shorten};
+use wingbeat_phoenix::events;
+use wingbeat_phoenix::hooks::shorten;
 use wingbeat_transport::mount::Request;
 
 use super::event_id::EventId;

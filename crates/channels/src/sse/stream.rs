@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::time::{Instant, Sleep};
+use wingbeat_transport::hooks::ResponseBody;
 use wingbeat_transport::in_memory::{MemoryClient, MemoryLimits, memory};
-use wingbeat_transport::mount::{Request, ResponseBody, Upgrade};
+use wingbeat_transport::mount::Request;
 use wingbeat_transport::workers::{OpenError, WorkerId};
 use wingbeat_transport::{CloseCode, Message, OwnedMessage};
 
@@ -69,8 +70,7 @@ impl SseStream {
         for join in joins {
             let _ = client.send(Message::Text(join));
         }
-        let upgrade = Upgrade::without_handshake(handler, options).with_client_of(request);
-        request.workers.open(worker, upgrade, connection)?;
+        request.open_in_memory(worker, handler, options, connection)?;
         Ok(Self { client, input: Vec::new(), translator, heartbeat: Box::pin(tokio::time::sleep(HEARTBEAT_INTERVAL)) })
     }
 

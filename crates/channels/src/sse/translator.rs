@@ -11,7 +11,8 @@ use std::borrow::Cow;
 use std::io::{BufRead as _, Read as _};
 
 use serde_json::json;
-use wingbeat_phoenix::{events, from_json};
+use wingbeat_phoenix::events;
+use wingbeat_phoenix::hooks::from_json;
 use wingbeat_websocket::{CloseCode, CloseFrame};
 
 use super::answer::{StreamRefusal, is_permanent};

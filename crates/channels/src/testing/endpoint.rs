@@ -14,7 +14,7 @@ use std::task::{self, Poll, Waker};
 use serde::Serialize;
 use tokio::sync::RwLock;
 use wingbeat_phoenix::Topic;
-use wingbeat_transport::workers::LocalWorker;
+use wingbeat_transport::hooks::LocalWorker;
 use wingbeat_transport::{Drain, Running};
 
 use super::connecting::{Connecting, Refused};

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use wingbeat_phoenix::TopicPattern;
+use wingbeat_phoenix::hooks::TopicPattern;
 
 use super::error::{TypesError, TypesFault};
 use super::schema::Schemas;

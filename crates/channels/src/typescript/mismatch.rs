@@ -4,7 +4,7 @@
 use std::fmt;
 
 use serde_json::{Map, Value};
-use wingbeat_phoenix::shorten;
+use wingbeat_phoenix::hooks::shorten;
 
 use super::shape::{Definitions, Shape, ShapeFields};
 

@@ -150,7 +150,7 @@ fn one_invalid_message_stops_all() {
 #[test]
 fn an_inbox_with_little_space_takes_all_and_a_full_one_stops_all() {
     let mut config = config();
-    config.transport.max_inbox_commands = 200;
+    config.transport = config.transport.with_max_inbox_commands(200);
     let node = Node::start(with_history(config));
     let mut clients = [(); 2].map(|()| node.join(MIXED));
     let stopped = stop_worker(&node);

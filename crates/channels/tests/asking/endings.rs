@@ -195,7 +195,7 @@ async fn the_question_of_a_task_fails_with_its_join() {
 #[tokio::test(start_paused = true)]
 async fn a_full_inbox_refuses_a_question_and_the_channel_continues() {
     let mut config = Config::new();
-    config.transport.max_inbox_commands = 64;
+    config.transport = config.transport.with_max_inbox_commands(64);
     let scene = Scene::start_with(config, MountOptions::new(), json!({})).await;
     let doc = scene.join("doc:1").await;
     // Fill the worker's inbox. The worker runs only inside the test kit's functions, so it takes no command meanwhile.

@@ -32,7 +32,7 @@ fn member(server: &TestServer) -> Client {
 #[test]
 fn logged_messages_do_not_fill_the_inbox_of_a_busy_worker() {
     let mut config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
-    config.transport.max_inbox_commands = 64;
+    config.transport = config.transport.with_max_inbox_commands(64);
     let endpoint = Endpoint::new(config).socket::<User>("/socket").with_history("chat:*", History::new());
     let server =
         TestServer { handle: endpoint.handle(), running: Started::of(endpoint.start(not_found()).expect("a port")) };

@@ -5,7 +5,7 @@ use super::*;
 
 fn joined(count: usize) -> (TestServer, Clock, Vec<Poller>) {
     let mut config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
-    config.transport.memory_bytes = 8 << 20;
+    config.transport = config.transport.with_memory_bytes(8 << 20);
     let server = support::serve_config(config, MountOptions::default().with_longpoll(LongPollOptions::new()));
     let clock = server.running.clock();
     let pollers: Vec<_> = (0..count).map(|_| Poller::open(server.running.local_addr(), SOCKET)).collect();

@@ -68,7 +68,7 @@ impl Channel for Slow {
 
 fn endpoint(notes: &Notes) -> Endpoint<Notes> {
     let mut config = Config::new();
-    config.transport.max_inbox_commands = 64;
+    config.transport = config.transport.with_max_inbox_commands(64);
     let options =
         MountOptions::new().with_shutdown_grace(3600 * SECOND).with_rate_limits(RateLimits::none()).with_timeout(None);
     let endpoint = Endpoint::new(config).with_state(notes.clone()).socket_with::<User>("/socket", options);

@@ -208,7 +208,8 @@ fn run(has_second_node: bool, plans: impl Iterator<Item = Plan>) {
         let mut options = options.with_session(move |_| next.lock().take().inspect(|trial| trial.count_moment()));
         let mut config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(2);
         // Use long timeouts, because a callback lets the lifetime of a socket pass.
-        (config.transport.handshake_timeout, options.join_timeout) = (LONG, LONG);
+        config.transport = config.transport.with_handshake_timeout(LONG);
+        options.join_timeout = LONG;
         let endpoint = Endpoint::new(config).socket_with::<User>("/socket", options).with_history("*", History::new());
         let endpoint = if has_second_node { endpoint.with_adapter(hub.node(name)) } else { endpoint };
         (endpoint.handle(), Started::of(endpoint.start(not_found()).expect("a loopback port")))

@@ -12,7 +12,7 @@ use crate::site::{Site, WAYS};
 #[test]
 fn a_client_gets_its_replies_and_then_the_broadcasts_in_every_way() {
     for way in WAYS {
-        let site = Site::with(way, |setup| setup.config.transport.threads = 2);
+        let site = Site::with(way, |setup| setup.config.transport = setup.config.transport.clone().with_threads(2));
         let mut reader = site.open("topic=log:1&topic=news&topic=log:1");
         for (name, value) in [
             ("content-type", "text/event-stream; charset=utf-8"),

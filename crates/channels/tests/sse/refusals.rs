@@ -87,8 +87,8 @@ fn limits_count_streams_and_make_the_client_try_again() {
         (|it| it.config.transport.max_connections = 2, "topic=a", "cannot take another connection"),
         (
             |it| {
-                (it.config.transport.max_connections_per_address, it.config.transport.exempts_private_addresses) =
-                    (Some(2), false);
+                let transport = it.config.transport.clone().with_max_connections_per_address(Some(2));
+                it.config.transport = transport.with_private_addresses_exempt(false);
             },
             "topic=a",
             "too many connections from this address",

@@ -10,7 +10,8 @@ use crate::site::{HOUR, Site, Way};
 use crate::support::clock::{Clock, poll_once};
 
 fn start(way: Way) -> (Site, Clock) {
-    let site = Site::with(way, |setup| setup.config.transport.memory_bytes = 16 << 20);
+    let site =
+        Site::with(way, |setup| setup.config.transport = setup.config.transport.clone().with_memory_bytes(16 << 20));
     let clock = site.running.clock();
     (site, clock)
 }

@@ -57,7 +57,7 @@ pub(crate) fn cases() -> Vec<Case> {
         Case::new(format!("{query} {fields:?}"), expected, move |over| attempt(over, |_| {}, query, fields))
     };
     let undecided = |setup: &mut Setup| {
-        setup.config.transport.handshake_timeout = TIMEOUT;
+        setup.config.transport = setup.config.transport.clone().with_handshake_timeout(TIMEOUT);
         setup.options =
             setup.options.clone().with_longpoll(LongPollOptions::new().with_window(Duration::from_millis(10)));
     };
@@ -66,7 +66,7 @@ pub(crate) fn cases() -> Vec<Case> {
             setup.config.transport.max_connections = 1;
         }),
         limit("connections of an address", "429; limit connections_per_address; 0 connects; 0 other lines", |setup| {
-            setup.config.transport.max_connections_per_address = Some(1);
+            setup.config.transport = setup.config.transport.clone().with_max_connections_per_address(Some(1));
         }),
         limit("connections of an id", "429; limit connections_per_id; 10 connects; 10 other lines", |setup| {
             setup.options = setup.options.clone().with_max_connections_per_id(1);
