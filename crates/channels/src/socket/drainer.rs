@@ -5,8 +5,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tracing::Level;
+use wingbeat_transport::Drain;
 use wingbeat_transport::options::DrainRound;
-use wingbeat_transport::{CloseCode, Drain};
 
 use crate::telemetry::{Telemetry, enabled, log_at};
 
@@ -60,13 +60,17 @@ impl DrainOptions {
 ///
 /// The default closes 100 connections about every 100 ms, or up to 500 if that lets it finish within 5 s. It closes
 /// still more if it would otherwise take more than half of the drain's time, or more than 15 s.
-#[derive(Clone)]
-pub struct Drainer {
-    plan: Plan,
-    has_growing_batches: bool,
-}
+#[derive(Clone, Default)]
+pub struct Drainer(Batches);
 
-type Plan = Arc<dyn Fn() -> Option<DrainOptions> + Send + Sync>;
+#[derive(Clone, Default)]
+enum Batches {
+    /// The transport's default batches, which it enlarges if there are many connections.
+    #[default]
+    Growing,
+    /// The batches that the application's function returns.
+    Fixed(Arc<dyn Fn() -> Option<DrainOptions> + Send + Sync>),
+}
 
 impl Drainer {
     /// Drains with fixed options.
@@ -81,7 +85,7 @@ impl Drainer {
 
     /// Calls `plan` when the server drains, once for each worker. `None` does the same as [`off`](Self::off).
     pub fn dynamic(plan: impl Fn() -> Option<DrainOptions> + Send + Sync + 'static) -> Self {
-        Self { plan: Arc::new(plan), has_growing_batches: false }
+        Self(Batches::Fixed(Arc::new(plan)))
     }
 
     /// Creates the transport's drainer for one mount. `socket` is the type of its sockets.
@@ -97,13 +101,6 @@ impl Drainer {
     }
 }
 
-impl Default for Drainer {
-    fn default() -> Self {
-        let options = DrainOptions::default().with_batches(100, Duration::from_millis(100));
-        Self { has_growing_batches: true, ..Self::new(options) }
-    }
-}
-
 impl fmt::Debug for Drainer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Drainer")
@@ -115,29 +112,31 @@ struct MountDrainer {
     drainer: Drainer,
     socket: &'static str,
     log: Option<Level>,
-    /// The log level of the batches, from the first `DrainOptions` that the mount's `Drainer` has returned. Unset as
-    /// long as the `Drainer` has returned no options.
-    planned_log: OnceLock<Option<Option<Level>>>,
+    /// The log level of the batches, from the first plan. Unset as long as there is no plan.
+    planned_log: OnceLock<Option<Level>>,
     telemetry: Arc<Telemetry>,
 }
 
 impl wingbeat_transport::hooks::Drainer for MountDrainer {
     fn plan(&self, _: &Drain) -> Option<Drain> {
-        let DrainOptions { batch_size, batch_interval, shutdown, log } = (self.drainer.plan)()?;
-        self.planned_log.get_or_init(|| log);
-        let drain = Drain::default().with_code(CloseCode::SERVICE_RESTART, "");
-        Some(drain.with_batches(batch_size, batch_interval).with_within(shutdown))
+        let Batches::Fixed(plan) = &self.drainer.0 else {
+            self.planned_log.get_or_init(|| self.log);
+            return Some(Drain::default());
+        };
+        let DrainOptions { batch_size, batch_interval, shutdown, log } = plan()?;
+        self.planned_log.get_or_init(|| log.unwrap_or(self.log));
+        Some(Drain::default().with_batches(batch_size, batch_interval).with_within(shutdown))
     }
 
     fn has_growing_batches(&self) -> bool {
-        self.drainer.has_growing_batches
+        matches!(self.drainer.0, Batches::Growing)
     }
 
     fn handle_round(&self, round: &DrainRound) {
         // The mount does not drain if its `Drainer` has returned no options, so there is no batch to report.
         let Some(planned) = self.planned_log.get() else { return };
         self.telemetry.notify_observers(|observer| observer.handle_drain(self.socket, round));
-        if let Some(level) = enabled(planned.unwrap_or(self.log)) {
+        if let Some(level) = enabled(*planned) {
             let DrainRound { count, total, index, rounds, interval, .. } = round;
             let socket = self.socket;
             let worker = round.worker.index();
