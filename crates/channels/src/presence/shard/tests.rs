@@ -8,6 +8,7 @@ use crate::presence::PresenceOptions;
 use crate::presence::client::IgnoringTracker;
 use crate::presence::clock::Replica;
 use crate::presence::delta::PresenceChange;
+use crate::presence::pending_diff::JoinsAndLeaves;
 use serde_json::json;
 
 const TOPIC: &str = "room:1";

@@ -4,22 +4,15 @@
 //! A presence has a *key* (usually a user), an *owner* (the number of whoever tracks it) and a *meta* (its data). If
 //! its connection is lost, it *lingers*: it stays listed for a while, so that a quick reconnect causes no diff.
 //!
-//! A topic with recent changes has an `ActiveTopic`, which goes through these states:
-//!
-//! | state      | condition                                   | next                                                |
-//! |------------|---------------------------------------------|-----------------------------------------------------|
-//! | collecting | has changes, and `quiet_until` is not over  | the timer calls `handle_due`                        |
-//! | due        | has changes, and `quiet_until` is over      | `begin_publishing`, or `schedule_publishing` first  |
-//! | publishing | `is_publishing`                             | `take_changes`, until it returns `None`             |
-//! | idle       | has no changes                              | dropped after `keep_until`, if nothing lingers      |
-//!
-//! The *agenda* is the timer's list of topics, with the time at which each needs it next.
+//! [`active_topic`] has the state of a topic with recent changes, and [`schedule`] decides when these are published.
 //!
 //! A change is not published if nobody on this node would get it. A new client still misses no change: the shard checks
 //! for subscribers under its lock, and a client subscribes before it asks for a list. So a change is either already in
 //! the client's list, or the shard finds the client's subscription and publishes the change.
 
+mod active_topic;
 mod inherited;
+mod schedule;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -28,18 +21,17 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wingbeat_phoenix::Topic;
 
+use self::active_topic::ActiveTopic;
+pub(super) use self::schedule::DueChanges;
 use super::agenda::ShardAgenda;
-use super::consumer::TrackerRunner;
 use super::delta::{PresenceKey, ShardDiff};
 use super::error::TrackError;
-use super::lingering::Lingering;
-use super::list_pace::{ListPace, PlannedList};
+use super::list_pace::PlannedList;
 use super::meta::{Meta, MetaObject, PhxRef, Refs};
 use super::options::{PresenceMode, PresenceRule, PresenceRules};
-use super::pending_diff::{JoinsAndLeaves, PendingDiff};
+use super::pending_diff::PendingDiff;
 use super::presences::{Listed, PresenceCount, Presences};
 use super::state::PresenceSet;
-use crate::delivery::shrink;
 
 /// One group of topics that share a lock: their presences, and the changes that are not published yet; see the
 /// [module](self).
@@ -56,52 +48,6 @@ pub(super) struct PresenceShard {
 
 /// Returns whether a topic has members or subscriptions on this node.
 type HasSubscribers = dyn Fn(&str) -> bool + Send;
-
-/// The state of a topic with a recent change, a recently built list, or lingering presences. The shard drops this state
-/// when nothing is left to do and the topic's `PresenceOptions::window` has passed.
-struct ActiveTopic {
-    rule: Arc<PresenceRule>,
-    /// The trackers of the topic.
-    consumers: Arc<[Arc<TrackerRunner>]>,
-    /// The joins and leaves that are collected for the next diff.
-    pending: PendingDiff,
-    /// Whether the number of presences may have changed. Only topics in the mode `CountOnly` use this flag.
-    is_dirty: bool,
-    /// The earliest time for the next diff. Until then, changes are only collected.
-    quiet_until: Instant,
-    /// The shard keeps this `ActiveTopic` at least until this time.
-    keep_until: Instant,
-    /// A [`DiffPublisher`](super::publishing) runs for this topic. It also publishes changes that happen meanwhile.
-    is_publishing: bool,
-    /// The index of the worker that will publish the changes, in a job after its current callback. The timer and the
-    /// jobs of other workers do not publish these changes: a diff from another thread could reach the client after the
-    /// list that the callback pushes.
-    scheduled_on: Option<usize>,
-    /// The cached list of presences; `None` after a change.
-    listing: Option<Presences>,
-    /// Decides whether new clients have to wait for a list that they share.
-    list_pace: ListPace,
-    /// The presences of this node whose connections were lost.
-    lingering: Lingering,
-    /// The lingering presences of nodes that have shut down; see [`inherited`]. They have no owner on this node, so
-    /// each has a unique number in place of an owner.
-    inherited: Lingering,
-    /// In the mode `CountOnly`: the count that was last published. `None` if some client may have another count.
-    last_count: Option<PresenceCount>,
-    /// When the shard's timer must next handle the topic; `None` if the timer has nothing to do for the topic.
-    due_at: Option<Instant>,
-}
-
-/// Changes of a topic that are to be published now.
-pub(super) struct DueChanges {
-    pub(super) rule: Arc<PresenceRule>,
-    pub(super) consumers: Arc<[Arc<TrackerRunner>]>,
-    pub(super) changes: JoinsAndLeaves,
-    /// All presences of the topic, for its trackers. Empty if the topic has no tracker.
-    pub(super) presences: Presences,
-    /// The count to send to clients; `None` unless the mode is `CountOnly` and clients need a new count.
-    pub(super) count: Option<PresenceCount>,
-}
 
 /// The time and the settings that a change of a shard needs.
 #[derive(Clone, Copy)]
@@ -313,24 +259,6 @@ impl PresenceShard {
         }
     }
 
-    /// For a shutdown: in all topics with trackers, ends the lingering presences and makes the collected changes due
-    /// now. Returns these topics.
-    pub(super) fn stop_waiting(&mut self, moment: ShardContext<'_>) -> Vec<Topic> {
-        let tracked = self.active_topics.iter().filter(|(_, active)| !active.consumers.is_empty());
-        let topics: Vec<_> = tracked.map(|(topic, _)| topic.clone()).collect();
-        for topic in &topics {
-            let active = self.active_topic(topic, moment);
-            active.quiet_until = moment.now;
-            for (key, owner) in std::mem::take(&mut active.lingering).into_all() {
-                self.untrack(topic, owner, &key, None, moment);
-            }
-            for (key, number) in std::mem::take(&mut self.active_topic(topic, moment).inherited).into_all() {
-                self.remove_inherited(topic, &key, number, moment);
-            }
-        }
-        topics
-    }
-
     /// All presences of a topic.
     pub(super) fn list(&mut self, topic: &Topic, moment: ShardContext<'_>) -> Presences {
         // Do not create an `ActiveTopic` only to list an empty topic. But if the topic has one, its `PendingDiff` must
@@ -385,166 +313,6 @@ impl PresenceShard {
         count
     }
 
-    /// Whether the caller has to publish the changes of `topic` now. After `true`, no other caller gets `true` for the
-    /// topic until [`end_publishing`](Self::end_publishing) is called.
-    pub(super) fn begin_publishing(&mut self, topic: &Topic, now: Instant) -> bool {
-        let Some(active) = self.active_topics.get_mut(topic) else { return false };
-        let begins = active.is_due(now);
-        if begins {
-            active.is_publishing = true;
-            active.scheduled_on = None;
-        }
-        begins
-    }
-
-    /// Whether changes of `topic` have to be published now, and no publisher is running for the topic.
-    pub(super) fn is_due(&self, topic: &Topic, now: Instant) -> bool {
-        self.active_topics.get(topic).is_some_and(|active| active.is_due(now))
-    }
-
-    /// Whether the caller has to schedule a job on `worker` that publishes the changes of `topic`. `false` if any
-    /// worker has such a job already.
-    pub(super) fn schedule_publishing(&mut self, topic: &Topic, worker: usize) -> bool {
-        let Some(active) = self.active_topics.get_mut(topic) else { return false };
-        if active.scheduled_on.is_some() {
-            return false;
-        }
-        active.scheduled_on = Some(worker);
-        true
-    }
-
-    /// Call this when the job that `worker` has scheduled for `topic` runs. Returns whether the job has to publish
-    /// changes. The changes may already have been published when a list was built, or may have cancelled each other
-    /// out.
-    pub(super) fn handle_job(&mut self, topic: &Topic, worker: usize, now: Instant) -> bool {
-        let Some(active) = self.active_topics.get_mut(topic) else { return false };
-        if active.scheduled_on != Some(worker) {
-            return false;
-        }
-        active.scheduled_on = None;
-        self.begin_publishing(topic, now)
-    }
-
-    /// The next changes to publish. `None` if there are none for now; publishing has then ended.
-    pub(super) fn take_changes(&mut self, topic: &Topic, moment: ShardContext<'_>) -> Option<DueChanges> {
-        if !self.has_listeners(topic, moment.rules) {
-            self.active_topics.get_mut(topic)?.discard_changes();
-        }
-        let active = self.active_topics.get(topic)?;
-        if !active.has_changes() || moment.now < active.quiet_until {
-            self.end_publishing(topic, moment.now);
-            return None;
-        }
-
-        // Only trackers need the whole list.
-        let listed = if active.consumers.is_empty() {
-            None
-        } else {
-            Some(active.listing.clone().unwrap_or_else(|| self.listed(topic)))
-        };
-        let count = self.count(topic);
-        let active = self.active_topics.get_mut(topic)?;
-        if let Some(listed) = &listed {
-            active.listing = Some(listed.clone());
-        }
-        active.quiet_until = moment.now + active.diff_period(moment);
-        active.keep_until = active.quiet_until;
-        active.is_dirty = false;
-        let count = active.count_to_send(count);
-        Some(DueChanges {
-            rule: active.rule.clone(),
-            consumers: active.consumers.clone(),
-            changes: active.pending.take(),
-            presences: listed.unwrap_or_default(),
-            count,
-        })
-    }
-
-    /// Call this when a publisher is dropped before it has finished. Makes the topic due at once, so that the timer
-    /// publishes the remaining changes.
-    pub(super) fn abandon_publishing(&mut self, topic: &Topic, now: Instant) {
-        let Some(active) = self.active_topics.get_mut(topic) else { return };
-        active.is_publishing = false;
-        self.agenda.put(active.due_at.replace(now), now, topic);
-    }
-
-    /// Records that the topic's publisher has finished, and schedules the timer for the topic's next work.
-    pub(super) fn end_publishing(&mut self, topic: &Topic, now: Instant) {
-        let Some(active) = self.active_topics.get_mut(topic) else { return };
-        active.is_publishing = false;
-        self.update_agenda(topic, now);
-    }
-
-    /// The shard's timer calls this when `topic` is due. Ends the presences whose linger time is over, and drops the
-    /// topic's `ActiveTopic` if nothing is left to do. Returns whether the caller has to publish changes.
-    pub(super) fn handle_due(&mut self, topic: &Topic, moment: ShardContext<'_>) -> bool {
-        if let Some(active) = self.active_topics.get_mut(topic)
-            && active.due_at.is_some_and(|at| at <= moment.now)
-        {
-            active.due_at = None;
-        }
-        self.end_due_lingering(topic, moment);
-        self.end_due_inherited(topic, moment);
-
-        // If a worker has scheduled a job for the changes, the timer leaves them to that job.
-        let is_scheduled = self.active_topics.get(topic).is_some_and(|active| active.scheduled_on.is_some());
-        if !is_scheduled && self.begin_publishing(topic, moment.now) {
-            return true;
-        }
-
-        self.drop_if_idle(topic, moment.now);
-        self.update_agenda(topic, moment.now);
-        false
-    }
-
-    /// Handles the topics that are due, up to the first one whose changes the caller has to publish.
-    pub(super) fn take_due_topic(&mut self, moment: ShardContext<'_>) -> Option<Topic> {
-        loop {
-            let topic = self.agenda.take_due(moment.now)?;
-            if self.handle_due(&topic, moment) {
-                return Some(topic);
-            }
-        }
-    }
-
-    /// Ends this node's presences in `topic` whose linger time is over.
-    fn end_due_lingering(&mut self, topic: &Topic, moment: ShardContext<'_>) {
-        while let Some(active) = self.active_topics.get_mut(topic)
-            && let Some((key, owner)) = active.lingering.take_due(moment.now)
-        {
-            self.untrack(topic, owner, &key, None, moment);
-        }
-    }
-
-    /// Drops the `ActiveTopic` of `topic` and its entry in the agenda, if nothing is left to do.
-    fn drop_if_idle(&mut self, topic: &Topic, now: Instant) {
-        let Some(active) = self.active_topics.get(topic) else { return };
-        let has_work = active.is_publishing || active.has_changes() || active.has_lingering();
-        if has_work || now < active.keep_until {
-            return;
-        }
-        let due_at = active.due_at;
-        self.active_topics.remove(topic);
-        if let Some(at) = due_at {
-            self.agenda.remove(at, topic);
-        }
-        shrink(&mut self.active_topics);
-    }
-
-    /// Computes when the timer must next handle `topic`, and puts that time on the shard's agenda.
-    fn update_agenda(&mut self, topic: &Topic, now: Instant) {
-        let Some(active) = self.active_topics.get_mut(topic) else { return };
-        // Changes that are due now need no timer, because the caller publishes them.
-        if active.is_due(now) {
-            return;
-        }
-        let Some(earliest) = active.next_work_at() else { return };
-        let at = earliest.max(now);
-        if active.due_at.is_none_or(|due_at| at < due_at) {
-            self.agenda.put(active.due_at.replace(at), at, topic);
-        }
-    }
-
     /// Whether anybody on this node would get a diff or a count of `topic`.
     fn has_listeners(&self, topic: &str, rules: &PresenceRules) -> bool {
         let rule = rules.of(topic);
@@ -575,76 +343,7 @@ impl PresenceShard {
 
     /// Returns the `ActiveTopic` of `topic`, and creates it if there is none.
     fn active_topic(&mut self, topic: &Topic, moment: ShardContext<'_>) -> &mut ActiveTopic {
-        let new = || ActiveTopic {
-            rule: moment.rules.of(topic),
-            consumers: moment.rules.consumers(topic).into(),
-            pending: PendingDiff::default(),
-            is_dirty: false,
-            quiet_until: moment.now,
-            keep_until: moment.now,
-            due_at: None,
-            is_publishing: false,
-            scheduled_on: None,
-            listing: None,
-            list_pace: ListPace::default(),
-            lingering: Lingering::default(),
-            inherited: Lingering::default(),
-            last_count: None,
-        };
-        self.active_topics.entry(topic.clone()).or_insert_with(new)
-    }
-}
-
-impl ActiveTopic {
-    fn is_due(&self, now: Instant) -> bool {
-        !self.is_publishing && self.has_changes() && now >= self.quiet_until
-    }
-
-    /// When the timer next has work for this topic: to end a lingering presence, to publish, or to drop this state.
-    fn next_work_at(&mut self) -> Option<Instant> {
-        let lingering_ends_at = self.lingering.next();
-        let inherited_ends_at = self.inherited.next();
-        let publish_or_drop_at = if self.is_publishing {
-            // `end_publishing` plans the next work.
-            None
-        } else if self.has_changes() {
-            Some(self.quiet_until)
-        } else if self.has_lingering() {
-            // The state must stay while a presence lingers.
-            None
-        } else {
-            Some(self.keep_until)
-        };
-        [lingering_ends_at, inherited_ends_at, publish_or_drop_at].into_iter().flatten().min()
-    }
-
-    /// Returns `count` if clients must get it: the mode is `CountOnly`, and it differs from the last published count.
-    /// Then also records it as published.
-    fn count_to_send(&mut self, count: PresenceCount) -> Option<PresenceCount> {
-        if self.rule.options.mode != PresenceMode::CountOnly || self.last_count == Some(count) {
-            return None;
-        }
-        self.last_count = Some(count);
-        Some(count)
-    }
-
-    fn has_lingering(&self) -> bool {
-        !self.lingering.is_empty() || !self.inherited.is_empty()
-    }
-
-    fn has_changes(&self) -> bool {
-        self.is_dirty || !self.pending.is_empty()
-    }
-
-    fn discard_changes(&mut self) {
-        self.pending = PendingDiff::default();
-        self.is_dirty = false;
-        self.last_count = None;
-    }
-
-    /// How long the topic collects changes after a diff. Zero if no timer can run.
-    fn diff_period(&self, moment: ShardContext<'_>) -> Duration {
-        if moment.can_wait { self.rule.options.window } else { Duration::ZERO }
+        self.active_topics.entry(topic.clone()).or_insert_with(|| ActiveTopic::new(topic, moment))
     }
 }
 
