@@ -11,41 +11,40 @@
 //!
 //! `LogStream::ensure` applies these rules. One call of it is a *look* at the stream: it reads the settings, creates
 //! the stream if it is missing (`create`), sets the limits (`adjust`), adds replicas (`add_replicas`), and warns of the
-//! problems that remain. `updated` computes the limits to ask for, and `reserve` finds a size that NATS grants.
+//! [`problems`] that remain. [`limits`] computes the limits to ask for, and `reserve` finds a size that NATS grants.
 //!
 //! Some versions of NATS *overbook* an account: they grant a size that it has space for only once, although each
 //! replica needs that size. They then refuse every change of the stream, so a node takes care not to cause this.
+
+mod limits;
+mod problems;
 
 use std::time::Duration;
 
 use async_nats::jetstream::Context;
 use async_nats::jetstream::response::Response;
-use async_nats::jetstream::stream::{Config, DiscardPolicy, Info, RetentionPolicy, State};
+use async_nats::jetstream::stream::{Config, Info, State};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize as _, Serialize};
 use serde_json::Value;
 use tokio::time::{Instant, sleep_until};
-use wingbeat_channels::pubsub::{LogCapacity, LogLimits};
+use wingbeat_channels::pubsub::LogLimits;
 use wingbeat_engine::Fault;
 
+use self::limits::with_limits;
+use self::problems::oversized;
 use crate::client::NatsClient;
 use crate::records::is_missing_stream;
-use crate::space::{self, Space};
+use crate::space;
 use crate::subjects::Subjects;
 
 /// How long JetStream recognises an entry that is appended again. The stream must keep its entries at least as long.
 const DEDUPLICATION_PERIOD: Duration = Duration::from_secs(2 * 60);
 
-/// The longest age that a stream can have: NATS counts nanoseconds in an `i64`.
-const MAX_AGE: Duration = Duration::from_nanos(i64::MAX as u64);
-
 /// How long a node waits before it creates a deleted stream again. NATS reports a stream as missing before it has
 /// removed its folder, and would remove the files of the new stream with it.
 const DELETION_TIME: Duration = Duration::from_secs(1);
-
-/// The most that the subject and the headers add to an entry, in bytes.
-const HEADER_BYTES: usize = 512;
 
 /// Creates and updates the JetStream stream that stores the shared log.
 #[derive(Debug)]
@@ -135,29 +134,6 @@ impl LogStream {
         self.subject.clone()
     }
 
-    /// Asks NATS what the stream can hold.
-    pub(crate) async fn capacity(&self, client: &NatsClient) -> Result<LogCapacity, Fault> {
-        self.read_account(client).await;
-        self.ensure(client).await?;
-        let seen = self.seen.lock().clone().unwrap_or_default();
-        let mut capacity = LogCapacity::default();
-        if self.may_resize(&seen) {
-            capacity.broker_bytes = self.space(&seen).max_bytes.and_then(without_overhead);
-            capacity.log_bytes = capacity.broker_bytes;
-        } else {
-            capacity.log_bytes = without_overhead(seen.max_bytes);
-        }
-        capacity.entry_bytes = Some(self.max_entry_bytes(&client.jetstream));
-        Ok(capacity)
-    }
-
-    /// The size of the largest entry. NATS would accept one beyond `max_bytes`, and then empty the stream.
-    pub(crate) fn max_entry_bytes(&self, jetstream: &Context) -> usize {
-        let limits = self.seen.lock().as_ref().map(|seen| [seen.max_bytes, seen.max_message_size.into()]);
-        let limits = limits.into_iter().flatten().filter_map(to_limit);
-        limits.fold(jetstream.client().max_payload(), usize::min).saturating_sub(HEADER_BYTES)
-    }
-
     /// Creates the stream if it does not exist, and updates the settings that are not the operator's.
     pub(crate) async fn ensure(&self, client: &NatsClient) -> Result<State, Fault> {
         let called_at = Instant::now();
@@ -175,21 +151,10 @@ impl LogStream {
         Ok(last_look.insert(look).state.clone())
     }
 
-    /// The settings that this node wants if NATS has the space.
-    fn wanted(&self) -> Config {
-        let LogLimits { max_age, max_bytes, .. } = self.limits.lock().wanted;
-        with_limits(self.settings.clone(), max_age.clamp(DEDUPLICATION_PERIOD, MAX_AGE), with_overhead(max_bytes))
-    }
-
     async fn read_account(&self, client: &NatsClient) {
         if let Some(account) = client.account().await {
             *self.account.lock() = account;
         }
-    }
-
-    /// The space for the stream once it has the replicas that this node wants.
-    fn space(&self, config: &Config) -> Space {
-        Space::new(&self.account.lock(), config.storage, config.num_replicas.max(self.settings.num_replicas))
     }
 
     /// Looks at the stream once. The caller holds `last_look`.
@@ -318,18 +283,6 @@ impl LogStream {
         Ok(())
     }
 
-    /// Returns `wanted_bytes`, unless the account is known to lack that space. Then it returns half of the available
-    /// space, but no less than the stream's current size.
-    fn first_size_to_ask(&self, config: &Config, wanted_bytes: i64) -> i64 {
-        let Some(free_bytes) = self.space(config).free_bytes else { return wanted_bytes };
-        // At least 2, so that half of it is not 0, which NATS would take for "no limit".
-        let available_bytes = config.max_bytes.saturating_add(free_bytes).max(2);
-        if available_bytes >= wanted_bytes {
-            return wanted_bytes;
-        }
-        config.max_bytes.max(available_bytes / 2)
-    }
-
     /// Adds the replicas that this node wants, once the stream is small enough for the account to hold them.
     async fn add_replicas(&self, client: &NatsClient, settings: &Value, config: &mut Config) -> Result<(), Fault> {
         if config.num_replicas >= self.settings.num_replicas {
@@ -345,92 +298,6 @@ impl LogStream {
         }
         Ok(())
     }
-
-    /// Whether neither NATS nor this node can be relied on to count the replicas against the account's limit.
-    fn may_overbook(&self, client: &NatsClient, config: &Config) -> bool {
-        let replicas = config.num_replicas.max(self.settings.num_replicas);
-        self.account.lock().is_null() && space::may_overbook(&client.nats, replicas)
-    }
-
-    /// Whether this node may change the stream's size: no operator has set it, and NATS has not refused a larger one.
-    fn may_resize(&self, config: &Config) -> bool {
-        self.has_own_limits(config) && !self.limits.lock().is_refused
-    }
-
-    /// Whether a node has set the limits in `config`, and not an operator. Nodes up to `8addc163` write no description,
-    /// so their limits count as set by a node if they equal the limits that this node wants.
-    fn has_own_limits(&self, config: &Config) -> bool {
-        Some(describe(config)) == config.description.clone().or(self.wanted().description)
-    }
-
-    /// Returns the `current` settings of the stream with the limits that this node wants and may set.
-    fn updated(&self, current: &Config, stored_bytes: u64) -> Config {
-        if !self.has_own_limits(current) {
-            return current.clone();
-        }
-        let StreamLimits { may_lower, is_refused, .. } = *self.limits.lock();
-        let Config { mut max_age, mut max_bytes, .. } = self.wanted();
-        if let Some(space) = self.space(current).max_bytes {
-            // Until the node has chosen its share of the space, it takes no more than the default share.
-            max_bytes = max_bytes.min(if may_lower { space } else { space / 2 });
-        }
-        if !may_lower {
-            max_age = max_age.max(current.max_age);
-            max_bytes = max_bytes.max(current.max_bytes);
-        }
-        if is_refused || max_bytes.cast_unsigned() < stored_bytes {
-            max_bytes = current.max_bytes;
-        }
-        with_limits(current.clone(), max_age, max_bytes)
-    }
-
-    /// Adds a message to `problems` for each setting in `config` that falls short of what the histories need.
-    fn add_shortcomings(&self, config: &Config, problems: &mut Vec<String>) {
-        let wanted = self.wanted();
-        let Config { max_age, max_messages, num_replicas, duplicate_window, .. } = *config;
-        if !max_age.is_zero() && max_age < wanted.max_age {
-            problems.push(format!("expected a max_age of {:?} or more, it has {max_age:?}", wanted.max_age));
-        }
-        if max_messages > 0 {
-            problems.push(format!("expected no max_msgs, it has {max_messages}"));
-        }
-        if num_replicas < wanted.num_replicas {
-            problems.push(format!("expected {} replicas, it has {num_replicas}", wanted.num_replicas));
-        }
-        if duplicate_window < DEDUPLICATION_PERIOD {
-            problems.push(format!(
-                "expected a duplicate_window of {DEDUPLICATION_PERIOD:?} or more, it has {duplicate_window:?}"
-            ));
-        }
-        if config.discard != DiscardPolicy::Old {
-            problems.push("expected discard old, it has new".to_owned());
-        }
-        if config.retention != RetentionPolicy::Limits {
-            problems.push(format!("expected retention by limits, it has {:?}", config.retention));
-        }
-    }
-
-    /// Logs `problems`, unless the last look has found the same ones.
-    fn warn(&self, problems: Vec<String>) {
-        let mut warned = self.warned.lock();
-        if !problems.is_empty() && problems != *warned {
-            let name = self.name();
-            let problems = problems.join("; ");
-            tracing::warn!("the stream {name} does not suit the histories: {problems}; see `nats stream edit {name}`");
-        }
-        *warned = problems;
-    }
-}
-
-/// The warning for a stream that NATS refuses to change for lack of space, although the change needs none.
-fn oversized(config: &Config, error: &Fault) -> String {
-    let Config { name, max_bytes, num_replicas, .. } = config;
-    format!(
-        "it reserves {num_replicas} x {max_bytes} bytes, more than NATS has for it, so NATS refuses every change \
-         ({error}). Let the user publish to $JS.API.INFO. Then raise the account's limit until a restarted node has \
-         shrunk the stream to WINGBEAT_SHARED_LOG_SIZE, or run `nats stream rm {name}` while nodes run, which \
-         empties the histories"
-    )
 }
 
 /// Returns the reason if a node cannot purge the oldest entries of a stream.
@@ -440,32 +307,6 @@ pub(crate) fn why_not_purge(jetstream: &Context, config: &Config) -> Option<&'st
         return Some("that needs NATS 2.9.19 or later for a stream with replicas");
     }
     config.deny_purge.then_some("it has deny_purge")
-}
-
-/// The size of a stream for this many bytes of entries. NATS also counts headers and other overhead.
-fn with_overhead(bytes: usize) -> i64 {
-    bytes.saturating_add(bytes / 4).try_into().unwrap_or(i64::MAX)
-}
-
-/// The inverse of `with_overhead`: how many bytes of entries a stream of this size holds. `None` if it has no limit.
-fn without_overhead(max_bytes: i64) -> Option<usize> {
-    to_limit(max_bytes / 5 * 4)
-}
-
-/// NATS writes "no limit" as -1 or 0.
-fn to_limit(bytes: i64) -> Option<usize> {
-    bytes.try_into().ok().filter(|bytes| *bytes > 0)
-}
-
-/// Sets the limits, and says in the description that a node has done so.
-fn with_limits(config: Config, max_age: Duration, max_bytes: i64) -> Config {
-    let config = Config { max_age, max_bytes, ..config };
-    Config { description: Some(describe(&config)), ..config }
-}
-
-/// The description of a stream whose limits a node has set. Nodes of later releases must write the same text.
-fn describe(config: &Config) -> String {
-    format!("Wingbeat has set max_age to {} ms and max_bytes to {}", config.max_age.as_millis(), config.max_bytes)
 }
 
 /// Creates or updates the stream with `settings`, but takes those that a node may change from `updated`.
@@ -494,62 +335,4 @@ pub(crate) async fn request<T: DeserializeOwned>(
 }
 
 #[cfg(test)]
-mod tests {
-    use wingbeat_engine::Cluster;
-
-    use super::*;
-
-    fn stream(hours: u64, replicas: usize) -> LogStream {
-        let limits = LogLimits::new(Duration::from_secs(hours * 3_600), 4_000);
-        LogStream::new(&Subjects::new(&Cluster::parse("shop").unwrap()), limits, replicas)
-    }
-
-    #[test]
-    fn the_description_keeps_its_text() {
-        let description = stream(1, 1).wanted().description.unwrap();
-        assert_eq!(description, "Wingbeat has set max_age to 3600000 ms and max_bytes to 5000");
-    }
-
-    #[test]
-    fn a_stream_without_a_description_is_adopted_only_with_the_same_limits() {
-        let node = stream(1, 1);
-        let [same, other] = [1, 2].map(|hours| Config { description: None, ..stream(hours, 1).wanted() });
-        assert_eq!(node.updated(&same, 0), node.wanted());
-        assert_eq!(node.updated(&other, 0), other);
-    }
-
-    #[test]
-    fn a_node_lowers_the_limits_only_when_it_knows_those_of_the_others() {
-        let (node, [short, long]) = (stream(2, 1), [1, 3].map(|hours| stream(hours, 1).wanted()));
-        node.set_limits(None);
-        assert_eq!([node.updated(&short, 0), node.updated(&long, 0)], [node.wanted(), long.clone()]);
-        node.set_limits(Some(LogLimits::new(short.max_age, 4_000)));
-        assert_eq!((node.updated(&long, 0), node.is_outdated()), (short, true));
-    }
-
-    #[test]
-    fn each_setting_that_falls_short_is_named() {
-        let node = stream(1, 3);
-        let wanted = || Config { duplicate_window: DEDUPLICATION_PERIOD, ..node.wanted() };
-        for (config, expected) in [
-            (wanted(), ""),
-            (Config { max_age: Duration::ZERO, max_bytes: -1, num_replicas: 5, ..wanted() }, ""),
-            (Config { max_age: DEDUPLICATION_PERIOD, ..wanted() }, "expected a max_age of 3600s or more, it has 120s"),
-            (Config { max_messages: 7, ..wanted() }, "expected no max_msgs, it has 7"),
-            (Config { num_replicas: 1, ..wanted() }, "expected 3 replicas, it has 1"),
-            (
-                Config { duplicate_window: Duration::from_secs(1), ..wanted() },
-                "expected a duplicate_window of 120s or more, it has 1s",
-            ),
-            (Config { discard: DiscardPolicy::New, ..wanted() }, "expected discard old, it has new"),
-            (
-                Config { retention: RetentionPolicy::Interest, ..wanted() },
-                "expected retention by limits, it has Interest",
-            ),
-        ] {
-            let mut problems = Vec::new();
-            node.add_shortcomings(&config, &mut problems);
-            assert_eq!(problems.concat(), expected);
-        }
-    }
-}
+mod tests;
