@@ -194,7 +194,7 @@ async fn one_node_counts_the_members_of_all() {
 
 #[tokio::test(start_paused = true)]
 async fn the_list_of_all_nodes_waits_up_to_two_seconds_for_a_known_node() {
-    for (delay_millis, topics, took_millis) in [(0, 1, 300), (600, 1, 600), (5_000, 0, 2_000)] {
+    for (delay_millis, topics, took_millis) in [(0, 1, 0), (600, 1, 600), (5_000, 0, 2_000)] {
         let hub = Hub::new();
         let one = TestEndpoint::start(endpoint(Config::new(), hub.node("one")));
         let distant = FaultyAdapter::new(hub.node("other"));
@@ -203,6 +203,8 @@ async fn the_list_of_all_nodes_waits_up_to_two_seconds_for_a_known_node() {
         let other = TestEndpoint::start(endpoint(Config::new(), distant));
         let socket = other.connect::<RoomSocket>(json!({})).await.expect("let in");
         let _member = socket.join("room:a", json!({})).await.expect("admitted");
+        // A node that has just started first waits until the others have announced themselves.
+        one.run(other.run(tokio::time::sleep(Duration::from_secs(3)))).await;
         let asked_at = Instant::now();
         let counts = one.run(other.run(one.handle().list_all_nodes())).await;
         assert_eq!((counts.len(), asked_at.elapsed().as_millis()), (topics, took_millis));

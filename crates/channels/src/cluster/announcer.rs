@@ -6,13 +6,15 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
-use wingbeat_base::random_u64;
 use wingbeat_phoenix::Payload;
 
 use super::nodes::{Announcement, MAX_ROUND_TRIP, Nodes, Profile};
 use super::outbound::Cluster;
 use super::subsystem::Subsystem;
 use crate::times::ANNOUNCEMENT_INTERVAL;
+
+/// The topic of the envelopes with announcements. Their receivers ignore it.
+const TOPIC: &str = "phx_node";
 
 pub(super) const TICK: Duration = Duration::from_secs(1);
 
@@ -34,8 +36,7 @@ impl Cluster {
     pub(crate) async fn other_nodes(&self, wanted: fn(&Profile) -> bool) -> Option<Vec<String>> {
         let deadline = Instant::now() + 3 * TICK;
         while self.adapter().is_connected() {
-            let answer_time = ANSWERS_WITHIN + self.nodes().travel_time();
-            if self.nodes().time_since_hello().is_some_and(|time| time >= answer_time) {
+            if self.nodes().time_since_hello().is_some_and(|time| time >= self.time_to_announce()) {
                 return Some(self.nodes().names(wanted));
             }
             if Instant::now() >= deadline {
@@ -44,6 +45,11 @@ impl Cluster {
             sleep(ANSWERS_WITHIN / 4).await;
         }
         None
+    }
+
+    /// How long the other nodes may take to announce themselves after this node has connected.
+    pub(super) fn time_to_announce(&self) -> Duration {
+        ANSWERS_WITHIN + self.nodes().travel_time()
     }
 
     /// Announces this node to the other nodes. If they may not know this node yet, also asks for their announcements.
@@ -131,10 +137,7 @@ impl Cluster {
 
     /// Sends `announcement` to the node `to`, or to all nodes. Returns whether the adapter has accepted it.
     pub(super) fn send_announcement(&self, to: Option<&str>, announcement: &Announcement) -> bool {
-        // The topic is random, because nodes up to `2dd2c2ec` would deliver the envelope to any client that joins
-        // this topic.
-        let topic = format!("phx_node:{:016x}", random_u64());
         let payload = Payload::json(announcement).expect("strings and numbers");
-        self.send(Subsystem::Nodes, to, &topic, payload.borrow()).is_ok()
+        self.send(Subsystem::Nodes, to, TOPIC, payload.borrow()).is_ok()
     }
 }

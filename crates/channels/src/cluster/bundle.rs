@@ -2,7 +2,7 @@
 //! adapter does. The payload of the envelope is `{"messages":[[topic, event, payload], ..]}`.
 //!
 //! If the call has an idempotency key, the payload also has the call's [`id`](super::delivered), and even a single
-//! message is sent in a bundle. Nodes up to `399604a6` ignore that field.
+//! message is sent in a bundle. A node that ignores the id delivers each retry of the call.
 
 use std::borrow::Cow;
 
@@ -18,9 +18,8 @@ use crate::envelope::{Envelope, EnvelopeError, TooLarge};
 /// The topic of an envelope that holds a whole batch.
 const TOPIC: &str = "phx_bundle";
 
-/// The event of an envelope that holds a whole batch. It reuses the event of presence messages, which no application
-/// can broadcast. Nodes up to `8addc163` drop such an envelope with a warning; with a new event, they would deliver
-/// the envelope to the clients of the topic.
+/// The event of an envelope that holds a whole batch. No application can broadcast it. Presence messages have the same
+/// event, but other topics.
 const EVENT: &str = Subsystem::Presence.event();
 
 /// One broadcast of a batch.

@@ -25,8 +25,7 @@ impl Subsystem {
         match self {
             Self::Presence => "phx_presence",
             Self::Survey => "phx_survey",
-            // These subsystems reuse events of the protocol, which no release lets an application broadcast. A release
-            // without the subsystem delivers its envelopes to a topic that nobody has joined.
+            // These subsystems reuse events of the protocol, which no application can broadcast.
             Self::Rooms => events::JOIN,
             Self::Nodes => events::LEAVE,
             Self::Online => events::REPLY,

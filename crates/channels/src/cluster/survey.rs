@@ -9,7 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use wingbeat_base::{random_u64, warn_throttled};
 use wingbeat_phoenix::{Payload, Topic};
 
@@ -24,10 +24,6 @@ use crate::worker::{LocalDelivery, TopicCount, add_up, count_members, count_topi
 /// How long a node waits for answers. It stops as soon as all nodes that it knows have answered.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A survey of all topics takes at least this long, because nodes up to `2dd2c2ec` answer it, but do not announce
-/// themselves.
-const MIN_TOPICS_WAIT: Duration = Duration::from_millis(300);
-
 /// The most topics in a node's answer to a survey. The node chooses the topics with the most members.
 const MAX_TOPICS: usize = 10_000;
 
@@ -38,10 +34,9 @@ enum SurveyMessage {
     Ask(()),
     /// For each topic: its name, the number of members, and the number of subscriptions.
     Answer(Vec<(String, usize, usize)>),
-    /// Asks for an `Answer` with only the members of this topic. Nodes up to `01ed9062` do not answer.
+    /// Asks for an `Answer` with only the members of this topic.
     AskMembers(String),
-    /// Asks for the `Connections` of the sockets with this id. Only nodes that announce `lists_connections` get it,
-    /// because the others would warn of a malformed question.
+    /// Asks for the `Connections` of the sockets with this id.
     AskConnections(String),
     Connections(UserConnections),
 }
@@ -99,14 +94,31 @@ pub(crate) struct Surveys {
     questions: Mutex<HashMap<String, mpsc::UnboundedSender<NodeAnswer>>>,
 }
 
-/// A guard that removes a pending request from `Surveys::questions` when it is dropped.
-struct SurveyGuard<'a> {
+/// A question of this node that waits for answers. Dropping it removes it from `Surveys::questions`.
+struct OpenSurvey<'a> {
     surveys: &'a Surveys,
     id: String,
     answers: mpsc::UnboundedReceiver<NodeAnswer>,
+    deadline: Instant,
 }
 
-impl Drop for SurveyGuard<'_> {
+impl OpenSurvey<'_> {
+    /// Passes the answer of each `awaited` node to `add`, until all have answered or the time is over. Returns the
+    /// nodes that have not answered.
+    async fn collect(mut self, mut awaited: Vec<String>, mut add: impl FnMut(SurveyAnswer)) -> Vec<String> {
+        while !awaited.is_empty()
+            && let Ok(Some((node, answer))) = timeout_at(self.deadline, self.answers.recv()).await
+        {
+            if let Some(index) = awaited.iter().position(|other| *other == node) {
+                awaited.swap_remove(index);
+                add(answer);
+            }
+        }
+        awaited
+    }
+}
+
+impl Drop for OpenSurvey<'_> {
     fn drop(&mut self) {
         self.surveys.questions.lock().remove(&self.id);
     }
@@ -128,87 +140,65 @@ impl Surveys {
     /// All topics with members or subscriptions, on this node and on all that answer in time.
     pub(crate) async fn topics(&self) -> Vec<TopicCount> {
         let mut counts = count_topics(&self.local).await;
-        let is_connected = self.cluster.adapter().is_connected();
-        // `|_| true` selects all other nodes, whatever their settings.
-        let mut awaited = if is_connected { self.cluster.nodes().names(|_| true) } else { Vec::new() };
-        let mut question = self.ask(&SurveyMessage::Ask(()));
-        let asked_at = Instant::now();
-        loop {
-            let wait = if awaited.is_empty() { MIN_TOPICS_WAIT } else { ANSWER_TIMEOUT };
-            let Ok(Some((node, SurveyAnswer::Counts(answer)))) =
-                timeout_at(asked_at + wait, question.answers.recv()).await
-            else {
-                break;
-            };
-            awaited.retain(|other| *other != node);
-            counts.extend(answer);
+        if !self.cluster.adapter().is_connected() {
+            return add_up(counts);
         }
+        let question = self.ask(&SurveyMessage::Ask(()));
+        let nodes = self.cluster.nodes();
+        if !nodes.has_caught_up() {
+            // This node has just connected, and the others are still announcing themselves.
+            sleep(self.cluster.time_to_announce().min(ANSWER_TIMEOUT)).await;
+        }
+        let add = |answer| {
+            if let SurveyAnswer::Counts(answer) = answer {
+                counts.extend(answer);
+            }
+        };
+        question.collect(nodes.names(|_| true), add).await;
         add_up(counts)
     }
 
     /// Counts the members of `topic` on all nodes; `None` while this node does not know the others.
     pub(crate) async fn members(&self, topic: &Topic) -> Option<MemberCount> {
-        let mut awaited = self.cluster.other_nodes(|_| true).await?;
-        let mut question = self.ask(&SurveyMessage::AskMembers(topic.to_string()));
-        let deadline = Instant::now() + ANSWER_TIMEOUT;
+        let awaited = self.cluster.other_nodes(|_| true).await?;
+        let question = self.ask(&SurveyMessage::AskMembers(topic.to_string()));
         let mut count = MemberCount::on_this_node(&self.local, self.cluster.adapter().node_name(), topic).await;
-        while !awaited.is_empty()
-            && let Ok(Some((node, SurveyAnswer::Counts(answer)))) = timeout_at(deadline, question.answers.recv()).await
-        {
-            if let Some(index) = awaited.iter().position(|other| *other == node) {
-                awaited.swap_remove(index);
-                count.members = count.members.saturating_add(answer.first().map_or(0, |count| count.members));
+        let add = |answer| {
+            if let SurveyAnswer::Counts(answer) = answer
+                && let Some(other) = answer.first()
+            {
+                count.members = count.members.saturating_add(other.members);
             }
-        }
-        count.unanswered.append(&mut awaited);
+        };
+        count.unanswered.extend(question.collect(awaited, add).await);
         count.unanswered.sort_unstable();
         Some(count)
     }
 
     /// Lists the connections of the user `id` on all nodes; `None` while this node does not know the others.
     pub(crate) async fn connections(&self, id: &Topic) -> Option<UserSurvey> {
-        let mut awaited = self.cluster.other_nodes(|node| node.lists_connections).await?;
-        let mut unable = self.cluster.nodes().names(|node| !node.lists_connections);
-        let mut question = self.open_question();
-        let message = SurveyMessage::AskConnections(id.to_string());
-        for node in &awaited {
-            if let Err(error) = self.send(Some(node), &question.id, &message) {
-                warn_throttled!(node, %error, "cannot ask another node for the connections of a user");
-            }
-        }
-
-        let deadline = Instant::now() + ANSWER_TIMEOUT;
+        let awaited = self.cluster.other_nodes(|_| true).await?;
+        let question = self.ask(&SurveyMessage::AskConnections(id.to_string()));
         let mut survey = UserSurvey::on_this_node(&self.local, self.cluster.adapter().node_name(), id).await;
-        while !awaited.is_empty()
-            && let Ok(Some((node, SurveyAnswer::Connections(list)))) =
-                timeout_at(deadline, question.answers.recv()).await
-        {
-            if let Some(index) = awaited.iter().position(|other| *other == node) {
-                awaited.swap_remove(index);
+        let add = |answer| {
+            if let SurveyAnswer::Connections(list) = answer {
                 survey.list.merge(list);
             }
-        }
-        survey.unanswered.append(&mut awaited);
-        survey.unanswered.append(&mut unable);
+        };
+        survey.unanswered.extend(question.collect(awaited, add).await);
         survey.unanswered.sort_unstable();
         Some(survey)
     }
 
-    /// Gives a question its id. The answers arrive in the returned guard.
-    fn open_question(&self) -> SurveyGuard<'_> {
+    /// Sends `message` to all other nodes, under a new id.
+    fn ask(&self, message: &SurveyMessage) -> OpenSurvey<'_> {
         let (sender, answers) = mpsc::unbounded_channel();
-        let question = SurveyGuard { surveys: self, id: random_u64().to_string(), answers };
-        self.questions.lock().insert(question.id.clone(), sender);
-        question
-    }
-
-    /// Sends `message` to all other nodes. Their answers arrive in the returned guard.
-    fn ask(&self, message: &SurveyMessage) -> SurveyGuard<'_> {
-        let question = self.open_question();
-        if let Err(error) = self.send(None, &question.id, message) {
-            warn_throttled!(%error, "cannot ask other nodes for their topics");
+        let id = random_u64().to_string();
+        self.questions.lock().insert(id.clone(), sender);
+        if let Err(error) = self.send(None, &id, message) {
+            warn_throttled!(%error, "cannot ask the other nodes for their topics or connections");
         }
-        question
+        OpenSurvey { surveys: self, id, answers, deadline: Instant::now() + ANSWER_TIMEOUT }
     }
 
     fn handle_envelope(self: Arc<Self>, envelope: &Envelope) {

@@ -74,7 +74,7 @@ pub(super) enum LedgerMessage {
         part: usize,
         is_last: bool,
         entries: Vec<LedgerEntry>,
-        // The entries lack the changes that are already reported. Nodes of earlier releases do not send this field.
+        // The time of the newest change, if any. The entries lack the changes that are already reported.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         newest_micros: Option<u64>,
     },
@@ -235,8 +235,7 @@ impl LedgerReplica {
                 if !is_next_part || version <= self.version {
                     return LedgerEffect::None;
                 }
-                let of_copy = newest_micros.or_else(|| entries.iter().filter_map(LedgerEntry::micros).max());
-                self.newest_micros = self.newest_micros.max(of_copy);
+                self.newest_micros = self.newest_micros.max(newest_micros);
                 for entry in entries {
                     copy.ledger.apply(entry);
                 }

@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::timeout;
-use wingbeat_base::random_u64;
 use wingbeat_phoenix::PayloadRef;
 
 use super::election::Election;
 use super::node::Standing;
 use crate::cluster::{Cluster, Inbox, Subsystem};
+
+/// The topic of the envelopes. Their receivers ignore it.
+const TOPIC: &str = "phx_online";
 
 /// The largest message to other nodes, in bytes. Longer messages would delay the broadcasts behind them.
 const MAX_MESSAGE_BYTES: usize = 256 << 10;
@@ -20,9 +22,6 @@ pub(super) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 /// The connection to the other nodes. A node without an adapter has none.
 pub(super) struct OnlineLink {
     cluster: Arc<Cluster>,
-    /// The topic of this node's envelopes. It is random, because nodes up to `2dd2c2ec` would deliver the envelopes
-    /// to any client that joins this topic.
-    topic: String,
     pub(super) inbox: Mutex<Inbox>,
     pub(super) election: Election,
 }
@@ -32,7 +31,7 @@ impl OnlineLink {
     pub(super) fn new(cluster: Arc<Cluster>) -> Option<Self> {
         let election = Election::new(cluster.lease_keeper("online reports")?);
         let inbox = Mutex::new(cluster.open_inbox(Subsystem::Online));
-        Some(Self { cluster, topic: format!("phx_online:{:016x}", random_u64()), inbox, election })
+        Some(Self { cluster, inbox, election })
     }
 
     pub(super) fn is_connected(&self) -> bool {
@@ -44,14 +43,14 @@ impl OnlineLink {
     }
 
     pub(super) fn max_message_bytes(&self) -> usize {
-        self.cluster.max_payload_bytes(Subsystem::Online, &self.topic).min(MAX_MESSAGE_BYTES)
+        self.cluster.max_payload_bytes(Subsystem::Online, TOPIC).min(MAX_MESSAGE_BYTES)
     }
 
     /// Sends to the node `to`, or to all nodes. During an outage, drops the message, so that the adapter's queue has
     /// space for broadcasts.
     pub(super) fn send(&self, to: Option<&str>, payload: PayloadRef<'_>) {
         if self.is_connected()
-            && let Err(error) = self.cluster.send(Subsystem::Online, to, &self.topic, payload)
+            && let Err(error) = self.cluster.send(Subsystem::Online, to, TOPIC, payload)
         {
             tracing::debug!(%error, "a message about who is online was not sent to other nodes");
         }

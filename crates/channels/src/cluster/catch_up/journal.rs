@@ -25,7 +25,7 @@ const KEEP_SILENT_RUNS_FOR: Time = 24 * 3_600_000;
 const MAX_RUNS: usize = 16_384;
 
 /// How many seconds a connected node waits for missing removals. The other nodes announce their removals every 10 s,
-/// and nodes up to `2dd2c2ec` may notice a failure of the broker 30 s later than this node does.
+/// so this allows for three announcements.
 const PATIENCE: u32 = 35;
 
 /// After this many seconds without an answer, a node requests its missing removals again.

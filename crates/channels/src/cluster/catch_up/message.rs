@@ -16,8 +16,8 @@ pub(super) struct RemovalId {
 }
 
 impl RemovalId {
-    /// Encodes this id for the `origin` field of the removal's envelope. Nodes up to `2dd2c2ec` ignore that field's
-    /// content, and the payload of a `disconnect` stays unchanged.
+    /// Encodes this id for the `origin` field of the removal's envelope. The payload of a `disconnect` has no
+    /// place for it, because it belongs to the application.
     pub(super) fn to_origin(self) -> String {
         format!("\0{:x}:{:x}", self.run, self.number)
     }

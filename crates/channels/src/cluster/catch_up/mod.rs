@@ -84,8 +84,7 @@ impl CatchUp {
     /// Records a removal from another node. `origin` is the field of its envelope that holds the removal's id. Returns
     /// `false` if this node has received the removal before, or has made it.
     pub(super) fn handle_removal(&self, origin: &str, removal: &Removal) -> bool {
-        // Removals from nodes up to `2dd2c2ec` and from `direct_broadcast` have no id in their origin, so they
-        // always count as new.
+        // Removals from `direct_broadcast` have no id in their origin, so they always count as new.
         let Some(label) = RemovalId::from_origin(origin) else { return true };
         label.run != self.run && self.update_journal(|journal, now| journal.add(label, removal, now))
     }

@@ -8,8 +8,6 @@
 //! | keeps a broadcast that this node does not | sends it to all nodes, so that the other node can report the gap |
 //! | does not subscribe by topic | does not send by topic |
 //!
-//! Nodes up to `2dd2c2ec` announce nothing, so a node does not know of them.
-//!
 //! A *gap* tells a client that it may have missed messages. A *stray* is a broadcast that a history should keep, but
 //! that has bypassed the shared log. The `Feed` is this node's view of that log. A *removal* is a logout or a kick.
 
@@ -117,6 +115,11 @@ impl Nodes {
         self.have_answered.load(Ordering::Acquire)
     }
 
+    /// Whether the other nodes have had time to announce themselves since this node last connected.
+    pub(super) fn has_caught_up(&self) -> bool {
+        self.roster.read().own.has_caught_up
+    }
+
     /// Whether a broadcast that does not go to the shared log must go to all nodes, even to those that have not
     /// subscribed to its topic.
     pub(crate) fn need_all(&self, topic: &str, event: &str) -> bool {
@@ -195,8 +198,8 @@ impl Nodes {
             warn_throttled!(
                 node,
                 topic = topic.as_str(),
-                "an unknown or older node has broadcast past the history of a topic: clients that were away are told \
-                 of a gap. Check that all nodes have the same histories"
+                "an unknown node has broadcast past the history of a topic: clients that were away are told of a \
+                 gap. Check that all nodes have the same histories"
             );
         }
     }
@@ -299,10 +302,8 @@ mod tests {
 
     #[test]
     fn the_json() {
-        let hello = r#"{"hello":{"version":"","histories":[],"reads_log":false,"sends_by_topic":false,"subscribes_by_topic":false,"secret":null,"has_caught_up":false,"enforces_topic_revocations":false}}"#;
+        let hello = r#"{"hello":{"version":"","histories":[],"reads_log":false,"sends_by_topic":false,"subscribes_by_topic":false,"secret":null,"has_caught_up":false,"enforces_topic_revocations":false,"lists_connections":false}}"#;
         let announcements = [Announcement::Hello(Profile::default()), Announcement::Goodbye(())];
         assert_eq!(announcements.map(|it| serde_json::to_string(&it).unwrap()), [hello, r#"{"goodbye":null}"#]);
-        let earlier = serde_json::from_str(&hello.replace(r#","enforces_topic_revocations":false"#, "")).unwrap();
-        assert!(matches!(earlier, Announcement::Hello(Profile { enforces_topic_revocations: false, .. })));
     }
 }

@@ -19,13 +19,12 @@ pub(crate) struct Profile {
     /// takes care of reporting the gaps that their broadcasts cause.
     pub(crate) has_caught_up: bool,
     /// Whether the node keeps a user out of a topic for which the user's tokens are revoked.
-    #[serde(default)]
     pub(crate) enforces_topic_revocations: bool,
     /// The size of the shared log that the node relies on, once it has chosen one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) share_bytes: Option<usize>,
-    /// Whether the node understands the question for the connections of a user.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    /// Always `true`. Another node may ask for the connections of a user only those nodes that announce this.
+    #[serde(skip_deserializing)]
     pub(crate) lists_connections: bool,
 }
 

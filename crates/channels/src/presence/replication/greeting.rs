@@ -1,9 +1,8 @@
 //! The greeting: how a starting node gets the presences of the other nodes at once, instead of after their next
 //! heartbeats.
 //!
-//! The starting node sends an empty request, which asks for no changes, to all nodes. Every node answers it, even
-//! one up to `8addc163`, so the starting node learns which nodes exist. It then requests all presences from
-//! each of them.
+//! The starting node sends an empty request, which asks for no changes, to all nodes. Every node answers it, so the
+//! starting node learns which nodes exist. It then requests all presences from each of them.
 
 use super::*;
 
