@@ -75,8 +75,8 @@ impl Marks {
             (Self::Each { last, .. }, None) if offset > *last => PositionCheck::Later,
             (Self::Each { runs, .. }, None) if runs.contains(offset, mark) => PositionCheck::Known,
             // The position comes from a node that had not read this entry, and so did not know its mark (its
-            // identifier), as with nodes up to `8addc163`. Accept the position: this node has read all later entries,
-            // which are all that the client can have missed.
+            // identifier). Accept the position: this node has read all later entries, which are all that the client
+            // can have missed.
             (Self::Each { marks, last, .. }, _) if mark == NO_MARK && offset + marks.len() as u64 >= *last => {
                 PositionCheck::Known
             }

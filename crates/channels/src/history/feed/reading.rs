@@ -135,9 +135,6 @@ impl Feed {
             // A loss report is undecodable on purpose: it says that the log has lost messages.
             Err(_) if message.is_loss_report() => {
                 self.skip_with_gap(state, position, timing);
-                if let Some(revocations) = state.revocations() {
-                    revocations.handle_loss_report(now.instant);
-                }
                 return Ok(());
             }
             Err(error) => {

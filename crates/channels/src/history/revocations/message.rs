@@ -27,13 +27,12 @@ const EVENT: &str = "revoked";
 /// The first character of a stored key with a topic. The stored key for a whole user is just the user's id.
 const TOPIC_KEY_START: char = '\0';
 
-/// Spaces fill a stored key with a topic to this many characters. Nodes up to `01ed9062` read each key as a user's id,
-/// and carry it forward in their checkpoints. It matches none of their users, because a token's id has at most 255
-/// bytes.
+/// Spaces fill a stored key with a topic to this many characters. So it never equals the id of a token, which
+/// has at most 255 bytes.
 const MIN_TOPIC_KEY_CHARACTERS: usize = 256;
 
 /// An [`ExpiredSummary`] is stored as its newest revocation, with a key that has this start, the summary's index, a
-/// colon, and the filter in base64. Nodes up to `399604a6` ignore it, as they do each expired revocation.
+/// colon, and the filter in base64. A node that keeps no summaries ignores it, like each expired revocation.
 const SUMMARY_KEY_START: &str = "\0expired:";
 
 /// The size with which nodes announce the history of revocations, in bytes.
@@ -130,7 +129,7 @@ impl Revocation {
     }
 
     /// The broadcasts for a new revocation of `keys`. A logout follows each revocation of a whole user, so that nodes
-    /// of all releases close the connections that they have accepted before they read it.
+    /// close the connections that they have accepted before they read it.
     pub(crate) fn to_broadcasts(self, keys: &[RevocationKey]) -> Vec<RevocationBroadcast> {
         let mut broadcasts = Vec::new();
         for key in keys {
@@ -156,8 +155,7 @@ impl Revocation {
         Some((key, revocation))
     }
 
-    /// The record for a checkpoint. Nodes up to `01ed9062` load only records from before the log's oldest entry, and
-    /// expire them in the order of their places. So the offset is 0, and the index follows the time.
+    /// The record for a checkpoint. In the stored form, the offset of its place is 0, and the index follows the time.
     pub(in crate::history) fn to_record(self) -> KeptRecord {
         let place = LogPlace { offset: 0, index: u32::try_from(self.at_ms / 1_000).unwrap_or(u32::MAX).max(1) };
         let sent_at = UNIX_EPOCH.checked_add(self.time()).unwrap_or(UNIX_EPOCH);

@@ -37,8 +37,7 @@ pub(super) const MAX_REVOCATION_BYTES: usize = 24 << 20;
 /// At this size, further keys go straight into the summaries. Only a writer that bypasses the API's limit can reach it.
 const MAX_MAP_BYTES: usize = 3 * MAX_REVOCATION_BYTES;
 
-/// The size of a revocation without its key, in bytes. It is enough for the map, for a checkpoint, and for the history
-/// in which nodes up to `01ed9062` keep it.
+/// The size of a revocation without its key, in bytes. It is enough for the map and for a checkpoint.
 const ITEM_BYTES: usize = 176;
 
 /// How long the node waits to read back a revocation that it has sent, before it sends it again.
@@ -180,7 +179,7 @@ impl Revocations {
         if self.by_key.get(key).is_none_or(|known| known.revocation < revocation) {
             self.replace(key, revocation, source, now.instant);
         }
-        self.note_copy(key, revocation, source, now.instant);
+        self.note_copy(key, revocation, source);
     }
 
     /// Adds an expired revocation, or a summary of such revocations.
@@ -193,7 +192,7 @@ impl Revocations {
             self.replace_summary(index, offset, now);
         }
         if key.is_summary() && self.by_key.get(key).is_some_and(|known| known.revocation == revocation) {
-            self.note_copy(key, revocation, source, now);
+            self.note_copy(key, revocation, source);
         }
     }
 
@@ -217,18 +216,18 @@ impl Revocations {
         }
     }
 
-    /// Records where the log has a copy of a revocation whose key is in the map.
-    fn note_copy(&mut self, key: &RevocationKey, revocation: Revocation, source: RevocationSource, now: Instant) {
+    /// Records where the log has a copy of a revocation whose key is in the map. Only the key's latest revocation counts.
+    fn note_copy(&mut self, key: &RevocationKey, revocation: Revocation, source: RevocationSource) {
         let Some(known) = self.by_key.get_mut(key) else { return };
         self.renewing = None;
-        let is_latest = known.revocation == revocation;
-        if let RevocationSource::Message(_) = source {
-            // Nodes up to `01ed9062` keep the message that comes last, so the latest revocation must follow.
-            known.due_at = (!is_latest).then_some(now);
-        }
-        if is_latest && let RevocationSource::Message(offset) | RevocationSource::Checkpoint(offset) = source {
-            known.offset = known.offset.max(offset);
-            self.oldest_offset = least(self.oldest_offset, Some(offset));
+        if known.revocation == revocation {
+            if let RevocationSource::Message(_) = source {
+                known.due_at = None;
+            }
+            if let RevocationSource::Message(offset) | RevocationSource::Checkpoint(offset) = source {
+                known.offset = known.offset.max(offset);
+                self.oldest_offset = least(self.oldest_offset, Some(offset));
+            }
         }
         self.next_due = least(self.next_due, known.due_at);
     }
@@ -266,14 +265,6 @@ impl Revocations {
         }
         self.oldest_offset = None;
         self.check_at = None;
-    }
-
-    /// The log has a loss report. Nodes up to `01ed9062` forget all revocations there, and need them again.
-    pub(super) fn handle_loss_report(&mut self, now: Instant) {
-        for known in self.by_key.values_mut() {
-            known.due_at = Some(now);
-        }
-        self.next_due = Some(now);
     }
 
     /// Makes the next call of [`check_log`](Self::check_log) look at all revocations.
@@ -432,7 +423,7 @@ mod tests {
             [Revoked, Revoked, Valid]
         );
         assert_eq!([130, 131].map(|seconds| map.accept("ada", Some(time(29)), time(seconds))), [Revoked, Expired]);
-        assert_eq!(map.take_due(1_000, now, || 0), [at(30).to_message(&key("ada"), now.wall).unwrap()]);
+        assert_eq!(map.take_due(1_000, now, || 0), []);
         assert_eq!(["ada", "bob"].map(|id| map.has_space(&[key(id)], map.bytes())), [true, false]);
         map.expire(Moment { wall: time(131), ..now });
         assert!(map.has_space(&[key("bob")], 179));
@@ -510,8 +501,6 @@ mod tests {
         map.merge(&key("dropped"), at(30), Message(9), now);
         let later = Moment { instant: now.instant + RETRY_AFTER, ..now };
         assert_eq!(map.take_due(1_000, later, || 0), messages(["left out", "own"]));
-        map.handle_loss_report(later.instant);
-        assert_eq!(map.take_due(1_000, later, || 0).len(), 4);
     }
 
     #[test]
@@ -536,8 +525,7 @@ mod tests {
         map.check_log(2, 0, now.instant);
         let mut taken = map.take_due(1_790, now, || 0);
         // Only another pass could find this one, which comes first in the map.
-        map.merge(&key("0"), at(30), Message(5), now);
-        map.merge(&key("0"), at(20), Message(6), now);
+        map.merge(&key("0"), at(30), Confirmation, Moment { instant: now.instant - RETRY_AFTER, ..now });
         for id in 150..160 {
             map.merge(&key(&id.to_string()), at(30), Message(7), now);
         }

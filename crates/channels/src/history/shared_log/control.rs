@@ -1,9 +1,8 @@
 //! Control messages: the messages that nodes write into the shared log for each other. Clients never get them.
 //! This file does no IO.
 //!
-//! A control message has the form of a `disconnect` of a random id, with a binary payload. Releases without control
-//! messages neither keep such a message nor log a warning, and none of their clients can guess the id. No application
-//! can forge a control message, because an application's `disconnect` always has a JSON payload in the log.
+//! A control message has the form of a `disconnect` of a random id, with a binary payload. No application can forge a
+//! control message, because an application's `disconnect` always has a JSON payload in the log.
 //!
 //! The first byte of the payload says what follows:
 //!
@@ -49,7 +48,7 @@ pub(in crate::history) enum ControlMessage {
         id: u64,
         broadcasts: Vec<(String, String)>,
         patterns: Vec<String>,
-        /// Whether connected clients lack the broadcasts, too. Nodes up to `399604a6` ignore this field.
+        /// Whether connected clients lack the broadcasts, too.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         is_lost: bool,
     },

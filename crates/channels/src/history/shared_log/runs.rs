@@ -14,8 +14,8 @@ const MAX_LENGTH: u32 = 1 << 14;
 /// its next entry continues.
 const MAX_OPEN: usize = 256;
 
-/// The number of [`MarkRun`]s that are kept. Nodes up to `2dd2c2ec` give each log entry a random identifier
-/// instead of consecutive ones, so each of their entries takes a whole `MarkRun`.
+/// The number of [`MarkRun`]s that are kept. The entries that `2dd2c2ec` or earlier has stored have random
+/// identifiers instead of consecutive ones, so each of them takes a whole `MarkRun`.
 const MAX_RUNS: usize = 1 << 16;
 
 /// Log entries of one node whose marks (their identifiers) are consecutive numbers. Entries of other nodes may lie

@@ -337,7 +337,7 @@ impl CheckpointKeeper {
             .map_or(0, |oldest| oldest.min(self.aged_before(now)));
         let is_worth_a_call =
             aged > first || (offset > first && self.bytes_between(first, offset) >= self.min_trim_bytes());
-        // Without a history, the node cannot tell what the nodes of a release without announcements need.
+        // A stored log need not announce its histories. A node that has none then cannot tell which entries to keep.
         if is_worth_a_call && !self.histories.is_empty() { Some(offset.max(aged)) } else { None }
     }
 

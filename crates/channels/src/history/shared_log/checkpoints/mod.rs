@@ -94,9 +94,8 @@ pub(in crate::history) struct CheckpointKeeper {
 /// How much the log has grown, which makes checkpoints due.
 #[derive(Debug, Default)]
 struct LogGrowth {
-    /// The offset of the first [`ControlMessage`]. Only later entries count. Nodes up to `2dd2c2ec` write no control
-    /// messages, and may have written all before it. They keep the log short, so a checkpoint would push out messages
-    /// that their nodes need after a rollback.
+    /// The offset of the first [`ControlMessage`]. Only later entries count. A log that was stored by `2dd2c2ec`
+    /// or earlier begins without control messages. Its limits are low, so a checkpoint could push out its messages.
     first_control: Option<u64>,
     /// The bytes of the entries that the node has read since then, without the checkpoints.
     written: u64,
