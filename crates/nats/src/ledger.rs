@@ -38,9 +38,8 @@ use crate::records::{LeaseStream, NatsClock, StreamRecord, is_missing_stream};
 use crate::subjects::Subjects;
 use crate::sweep::Sweeper;
 
-/// The lease number in the record of a released topic. No node begins a lease with this number, so nodes up to
-/// `c077ef25` treat it as an ended lease. Releasing a topic does not remove its record, because NATS 2.9 needs about 15
-/// times as long for a removal as for a write.
+/// The lease number in the record of a released topic. No node begins a lease with this number. Releasing a topic
+/// does not remove its record, because NATS 2.9 needs about 15 times as long for a removal as for a write.
 pub(crate) const NOBODY: u64 = 0;
 
 /// How long a node assumes that a lease is still live after it has read the lease's record. A draining node keeps

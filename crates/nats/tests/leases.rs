@@ -133,7 +133,7 @@ async fn the_records_keep_their_form() {
     ] {
         assert_eq!(read(subject).await.payload, expected);
     }
-    // Earlier releases use the time of the topic's record as the generation. To be in order with theirs, a generation
+    // Rooms have stored generations that are the time of the topic's record. To be in order with those, a generation
     // must be later than the record of its claim, and earlier than the record of its release.
     let micros = async || {
         let time = SystemTime::from(read(topic).await.time).duration_since(SystemTime::UNIX_EPOCH);

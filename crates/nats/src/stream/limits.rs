@@ -96,8 +96,8 @@ impl LogStream {
         self.has_own_limits(config) && !self.limits.lock().is_refused
     }
 
-    /// Whether a node has set the limits in `config`, and not an operator. Nodes up to `8addc163` write no description,
-    /// so their limits count as set by a node if they equal the limits that this node wants.
+    /// Whether a node has set the limits in `config`, and not an operator. A stream that `8addc163` has created has
+    /// no description, so its limits count as set by a node if they equal the limits that this node wants.
     pub(super) fn has_own_limits(&self, config: &Config) -> bool {
         Some(describe(config)) == config.description.clone().or(self.wanted().description)
     }
@@ -124,7 +124,7 @@ pub(super) fn with_limits(config: Config, max_age: Duration, max_bytes: i64) -> 
     Config { description: Some(describe(&config)), ..config }
 }
 
-/// The description of a stream whose limits a node has set. Nodes of later releases must write the same text.
+/// The description of a stream whose limits a node has set. All releases must write the same text.
 fn describe(config: &Config) -> String {
     format!("Wingbeat has set max_age to {} ms and max_bytes to {}", config.max_age.as_millis(), config.max_bytes)
 }
