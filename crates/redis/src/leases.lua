@@ -17,11 +17,6 @@ local function get(field)
   return redis.call('HGET', key, field) or ''
 end
 
-local function info(section, name)
-  local text = redis.pcall('INFO', section)
-  return type(text) == 'string' and string.match(text, name .. ':(%x+)')
-end
-
 local function remove(lease)
   redis.call('HDEL', key, 'lease:' .. lease, 'lease:' .. lease .. ':generation')
 end
@@ -58,38 +53,11 @@ local function sweep(count)
   redis.call('HSET', key, 'cursor', page[1])
 end
 
--- Returns the value of the field `server` for this server, or nothing without the permission for INFO. `run_id` changes
--- with the process, and `master_replid2` when this process becomes the primary again.
-local function this_server()
-  local process = info('server', 'run_id')
-  local promotion = process and info('replication', 'master_replid2')
-  return promotion and process .. ' ' .. promotion
-end
-
--- Nodes up to `c077ef25` notice lost claims only by a different `server`, and then start a new hash. After the
--- duration of a lease, each of them has done that or has lost its lease. From then on, a rollback can keep the hash.
-local function update_server()
-  local server = this_server()
-  if not server then
-    return
-  end
-  local since, next_server = string.match(get('next_server'), '^(%d+) (.*)$')
-  if get('server') == server then
-    redis.call('HDEL', key, 'next_server')
-  elseif next_server ~= server then
-    redis.call('HSET', key, 'next_server', digits(now) .. ' ' .. server)
-  elseif now - since > tonumber(argument) then
-    redis.call('HSET', key, 'server', server)
-    redis.call('HDEL', key, 'next_server')
-  end
-end
-
 if method == 'begin' then
   if get('epoch') == '' then
     redis.call('UNLINK', key)
-    redis.call('HSET', key, 'server', this_server() or '', 'epoch', digits(now), 'generation', digits(now))
+    redis.call('HSET', key, 'epoch', digits(now), 'generation', digits(now))
   end
-  update_server()
   extend(subject)
   return { 'epoch', get('epoch') }
 elseif method == 'end' then
@@ -105,7 +73,6 @@ elseif (tonumber(get('lease:' .. subject .. ':generation')) or 0) < known then
   remove(subject)
   return { 'ended', '' }
 elseif method == 'renew' then
-  update_server()
   extend(subject)
   sweep(200)
 elseif method == 'claim' then

@@ -8,14 +8,14 @@
 //!
 //! | field | value |
 //! |---|---|
-//! | `server` | `RUN_ID MASTER_REPLID2`. Nodes up to `c077ef25` start a new hash on a server with other values |
-//! | `next_server` | `TIME RUN_ID MASTER_REPLID2`: the next value of `server`, and when a node first saw it |
 //! | `epoch` | the time at which the hash was started |
 //! | `generation` | the last generation |
 //! | `cursor` | where the search for the fields of ended leases continues |
 //! | `lease:LEASE` | `DEADLINE NODE` |
-//! | `lease:LEASE:generation` | the last generation of this lease. With this name, nodes up to `c077ef25` also remove it when the lease has ended |
+//! | `lease:LEASE:generation` | the last generation of this lease; missing until it has claimed a topic |
 //! | `topic:TOPIC` | `LEASE GENERATION` |
+//!
+//! A stored hash may also have the fields `server` and `next_server`, which the script ignores.
 
 use std::collections::HashMap;
 use std::sync::Arc;

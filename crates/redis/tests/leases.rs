@@ -18,9 +18,6 @@ const KEY: &str = "wingbeat:{default}:leases";
 
 const TOPIC: &str = "room:1";
 
-/// The script of the release c077ef25.
-const OLD_SCRIPT: &str = include_str!("leases_c077ef25.lua");
-
 /// A node whose lease 1 owns [`TOPIC`].
 pub(crate) struct Owner {
     leases: Arc<dyn Leases>,
@@ -64,15 +61,6 @@ fn fields(server: &Server) -> HashMap<String, String> {
     run(server, &format!("HGETALL {KEY}")).expect("a hash")
 }
 
-/// Runs a `method` of the old script, as a node with the name `old`. Returns the script's status, such as `held`, and
-/// its value.
-fn old(server: &Server, method: &str, subject: &str, argument: &str) -> (String, String) {
-    let mut connection = redis::Client::open(server.url()).and_then(|client| client.get_connection()).expect("open");
-    let mut command = redis::cmd("EVAL");
-    command.arg(OLD_SCRIPT).arg(1).arg(&[KEY, method, subject, argument, "old"]);
-    command.query(&mut connection).expect("an answer")
-}
-
 #[tokio::test]
 async fn the_hash_keeps_its_form() {
     let Some(server) = Server::redis("") else { return };
@@ -80,11 +68,10 @@ async fn the_hash_keeps_its_form() {
     assert_eq!(run::<u64>(&server, "DBSIZE"), Ok(0));
     let Owner { epoch, generation, .. } = Owner::start(Redis::connect(server.url())).await;
     assert_eq!(run::<Vec<String>>(&server, "KEYS *").expect("keys"), [KEY]);
-    let (fields, info) = (fields(&server), run::<redis::InfoDict>(&server, "INFO").expect("an answer"));
+    let fields = fields(&server);
     let deadline: u64 = fields["lease:0000000000000001"].replace(" node a", "").parse().expect("a time");
     assert!((epoch..=generation).contains(&(deadline - 600_000_000)), "{fields:?}");
     let expected = [
-        ("server", ["run_id", "master_replid2"].map(|name| info.get::<String>(name).expect("a field")).join(" ")),
         ("epoch", epoch.to_string()),
         ("generation", generation.to_string()),
         ("cursor", fields["cursor"].parse::<u64>().expect("a cursor of HSCAN").to_string()),
@@ -207,58 +194,29 @@ async fn a_redis_that_refuses_all_writes_fails_the_renewals_and_keeps_the_leases
     owner.expect_same_epoch().await;
 }
 
+/// The release `c077ef25` has stored no generation with a lease, and has named the server that started the hash.
 #[tokio::test]
-async fn an_earlier_release_shares_the_leases_whoever_starts() {
-    for old_starts in [false, true] {
-        let Some(server) = Server::redis("") else { return };
-        let begin = || old(&server, "begin", "00000000000000aa", "600000000").1;
-        let first = old_starts.then(begin);
-        let owner = Owner::start(Redis::connect(server.url())).await;
-        assert_eq!([first.unwrap_or_else(begin), begin()], [(); 2].map(|()| owner.epoch.to_string()));
-        let claim = || old(&server, "claim", "00000000000000aa", TOPIC);
-        assert_eq!(claim(), ("held".into(), "node a".into()));
-        assert_eq!(old(&server, "renew", "00000000000000aa", "600000000").0, "done");
-        owner.expect_same_epoch().await;
+async fn a_stored_hash_without_the_generations_of_its_leases_opens() {
+    let Some(server) = Server::redis("") else { return };
+    let mut operator = redis::Client::open(server.url()).and_then(|client| client.get_connection()).expect("open");
+    // Times are microseconds: the hash began in 2023, and the lease ends in 2223.
+    let generation = 1_700_000_000_000_002;
+    let stored = [
+        ("server", "0123456789abcdef0123456789abcdef01234567 0000000000000000000000000000000000000000"),
+        ("epoch", "1700000000000001"),
+        ("generation", "1700000000000002"),
+        ("cursor", "0"),
+        ("lease:00000000000000aa", "8000000000000000 stored node"),
+        ("topic:stored", "00000000000000aa 1700000000000002"),
+    ];
+    redis::cmd("HSET").arg(KEY).arg(&stored).exec(&mut operator).expect("it is allowed");
 
-        owner.leases.release(TOPIC, owner.generation).await.expect("an answer");
-        let generation = claim().1;
-        assert_eq!(owner.leases.claim(1, TOPIC).await.expect("an answer"), Claim::Held { node: "old".into() });
-        old(&server, "release", TOPIC, &generation);
-        let generations =
-            [owner.generation, generation.parse().expect("a number"), take(&*owner.leases, 1, TOPIC).await];
-        assert!(generations.is_sorted_by(|earlier, later| earlier < later), "{generations:?}");
-
-        old(&server, "end", "0000000000000001", "");
-        // Each renewal scans the hash for the fields of ended leases. The test renews twice, because the first scan may
-        // begin in the middle of the hash.
-        for _ in 0..2 {
-            old(&server, "renew", "00000000000000aa", "600000000");
-        }
-        let fields = fields(&server);
-        assert!(!format!("{fields:?}").contains("0000000000000001"), "the old sweep leaves fields: {fields:?}");
-    }
-}
-
-#[tokio::test]
-async fn an_earlier_release_notices_a_restart_for_the_duration_of_a_lease() {
-    for is_later in [false, true] {
-        let Some(mut server) = Server::redis("") else { return };
-        let owner = Owner::start(Redis::connect(server.url())).await;
-        server.kill();
-        server.start();
-        owner.expect_same_epoch().await;
-        if is_later {
-            let fields = fields(&server);
-            let (since, next) = fields["next_server"].split_once(' ').expect("a time");
-            let earlier = format!("{} {next}", since.parse::<u64>().expect("a time") - 600_000_000);
-            let mut operator = redis::Client::open(server.url()).and_then(|it| it.get_connection()).expect("open");
-            redis::cmd("HSET").arg(&[KEY, "next_server", &earlier]).exec(&mut operator).expect("it is allowed");
-            owner.expect_same_epoch().await;
-        }
-        old(&server, "begin", "00000000000000aa", "600000000");
-        assert!(!fields(&server).contains_key("next_server"));
-        if is_later { owner.expect_same_epoch().await } else { owner.expect_new_epoch().await }
-    }
+    let owner = Owner::start(Redis::connect(server.url())).await;
+    assert_eq!(owner.epoch, 1_700_000_000_000_001);
+    owner.expect_same_epoch().await;
+    assert_eq!(owner.leases.claim(1, "stored").await.expect("an answer"), Claim::Held { node: "stored node".into() });
+    owner.leases.release("stored", generation).await.expect("an answer");
+    assert!(take(&*owner.leases, 1, "stored").await > generation);
 }
 
 #[tokio::test]
