@@ -21,14 +21,7 @@ pub(crate) struct OrderedLog {
 
 impl SharedLog for OrderedLog {
     fn append(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<(), AdapterError>> {
-        Box::pin(async move { self.append_new(id, entry).await.map(drop) })
-    }
-
-    fn append_new(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<bool, AdapterError>> {
-        Box::pin(async move {
-            self.subscriptions.wait_for_unawaited().await;
-            self.log.append_new(id, entry).await
-        })
+        Box::pin(async move { self.append_many(vec![NewEntry::new(id, entry)]).await.map(drop) })
     }
 
     fn append_many(&self, entries: Vec<NewEntry>) -> BoxFuture<'_, Result<Vec<bool>, AdapterError>> {

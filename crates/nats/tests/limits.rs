@@ -185,7 +185,8 @@ async fn an_account_that_others_have_filled_still_reads_and_trims() {
     eventually_async("the log ends at 3", async || log.bounds().await.expect("a log").last == 3).await;
     assert_eq!(log.read(2).await.expect("entries")[0].offset, 3);
     log.trim(3).await.expect("an answer");
-    assert!(log.append_new(4, vec![0; 200 << 10].into()).await.expect("space"));
+    let entry = NewEntry::new(4, vec![0; 200 << 10].into());
+    assert_eq!(log.append_many(vec![entry]).await.expect("space"), [true]);
 }
 
 #[tokio::test]

@@ -177,11 +177,7 @@ impl BrokerLog {
 
 impl SharedLog for BrokerLog {
     fn append(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<(), AdapterError>> {
-        Box::pin(async move { self.append_new(id, entry).await.map(drop) })
-    }
-
-    fn append_new(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<bool, AdapterError>> {
-        Box::pin(async move { Ok(self.append_many(vec![NewEntry::new(id, entry)]).await? == [true]) })
+        Box::pin(async move { self.append_many(vec![NewEntry::new(id, entry)]).await.map(drop) })
     }
 
     fn append_many(&self, entries: Vec<NewEntry>) -> BoxFuture<'_, Result<Vec<bool>, AdapterError>> {

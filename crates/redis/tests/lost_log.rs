@@ -79,7 +79,8 @@ async fn an_append_says_whether_its_id_is_new() {
     let Some(server) = Server::redis("") else { return };
     for (id, is_new) in [(1, true), (1, false), (2, true)] {
         let node = Node::start(Redis::connect(server.url()));
-        assert_eq!(node.log().append_new(id, "entry".into()).await.expect("an answer"), is_new);
+        let entries = vec![NewEntry::new(id, "entry".into())];
+        assert_eq!(node.log().append_many(entries).await.expect("an answer"), [is_new]);
     }
 }
 

@@ -19,21 +19,13 @@ pub trait SharedLog: Send + Sync + 'static {
     /// The broker did not confirm the entry, but may have appended it.
     fn append(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<(), AdapterError>>;
 
-    /// As [`append`](Self::append), and returns `true` if it is certain that this call has appended the entry. The
-    /// default returns `false`.
+    /// Appends the first of `entries`, and as many of the next ones as can share its round trip and its commit. Nodes
+    /// call only this method. The default passes the first entry to [`append`](Self::append), and returns `[false]`.
     ///
-    /// The result matters for calls of the HTTP API with the same `Idempotency-Key`, which have the same `id` on all
-    /// nodes. A node expects to read such an entry back only if this method has returned `true`. If the broker then
-    /// loses the entry before the node has read it, the node tells its clients of a gap.
-    ///
-    /// # Errors
-    /// As [`append`](Self::append).
-    fn append_new(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<bool, AdapterError>> {
-        Box::pin(async move { self.append(id, entry).await.map(|()| false) })
-    }
-
-    /// Appends the first of `entries`, and as many of the next ones as can share its round trip and its commit. Returns
-    /// what [`append_new`](Self::append_new) would return for each of these. The default appends only the first.
+    /// Returns one value for each entry that the log now has: `true` if it is certain that this call has appended it.
+    /// That matters for calls of the HTTP API with the same `Idempotency-Key`, which have the same `id` on all nodes. A
+    /// node expects to read such an entry back only after `true`. If the broker then loses the entry before the node
+    /// has read it, the node tells its clients of a gap.
     ///
     /// The caller passes the remaining entries again. The broker may already have some of them. But entries with a
     /// [private id](NewEntry::has_private_id) must keep their order, also after a failure.
@@ -44,7 +36,8 @@ pub trait SharedLog: Send + Sync + 'static {
     fn append_many(&self, entries: Vec<NewEntry>) -> BoxFuture<'_, Result<Vec<bool>, AdapterError>> {
         Box::pin(async move {
             let Some(NewEntry { id, entry, .. }) = entries.into_iter().next() else { return Ok(Vec::new()) };
-            Ok(vec![self.append_new(id, entry).await?])
+            self.append(id, entry).await?;
+            Ok(vec![false])
         })
     }
 
