@@ -166,8 +166,7 @@ async fn mistakes_in_join_are_errors_and_no_panics() {
 
 #[tokio::test(start_paused = true)]
 async fn a_full_topic_refuses_a_join_or_ends_the_channel_that_was_too_slow() {
-    let mut options = PresenceOptions::new();
-    options.max_metas_per_topic = 1;
+    let options = PresenceOptions::new().with_max_metas_per_topic(1);
     let endpoint = start(options);
     let (slow, quick) = tokio::join!(join(&endpoint, &["ann", "wait"]), async {
         endpoint.run(sleep(SECOND / 2)).await;
@@ -200,8 +199,7 @@ fn a_boxed_error_also_says_too_many_presences() {
 
 #[tokio::test(start_paused = true)]
 async fn a_client_takes_over_its_lingering_presence_in_a_full_topic() {
-    let mut options = PresenceOptions::new().with_linger(5 * SECOND);
-    options.max_metas_per_topic = 1;
+    let options = PresenceOptions::new().with_linger(5 * SECOND).with_max_metas_per_topic(1);
     let endpoint = start(options);
     join(&endpoint, &["ann"]).await.expect("a channel").socket().close().await;
     endpoint.run(sleep(SECOND)).await;

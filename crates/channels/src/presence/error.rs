@@ -31,7 +31,7 @@ pub enum TrackError {
     /// The meta cannot be serialized.
     #[error("the meta cannot be serialized: {0}")]
     Payload(#[from] PayloadError),
-    /// The meta is longer than [`PresenceOptions::max_meta_bytes`](super::PresenceOptions::max_meta_bytes).
+    /// The meta is longer than [the limit](super::PresenceOptions::with_max_bytes).
     #[error("a meta of {bytes} bytes is too long, at most {max} are allowed")]
     MetaTooLong {
         /// The length of the meta in bytes.
@@ -39,7 +39,7 @@ pub enum TrackError {
         /// The greatest allowed length in bytes.
         max: usize,
     },
-    /// The key is longer than [`PresenceOptions::max_key_bytes`](super::PresenceOptions::max_key_bytes).
+    /// The key is longer than [the limit](super::PresenceOptions::with_max_bytes).
     #[error("a key of {bytes} bytes is too long, at most {max} are allowed")]
     KeyTooLong {
         /// The length of the key in bytes.
@@ -48,15 +48,15 @@ pub enum TrackError {
         max: usize,
     },
     /// The channel tracks as many keys as
-    /// [`PresenceOptions::max_keys_per_channel`](super::PresenceOptions::max_keys_per_channel) allows.
+    /// [`PresenceOptions::with_max_keys_per_channel`](super::PresenceOptions::with_max_keys_per_channel) allows.
     #[error("a channel may track {0} keys, and does already")]
     TooManyKeys(usize),
     /// The topic has as many presences as
-    /// [`PresenceOptions::max_metas_per_topic`](super::PresenceOptions::max_metas_per_topic) allows.
+    /// [`PresenceOptions::with_max_metas_per_topic`](super::PresenceOptions::with_max_metas_per_topic) allows.
     #[error("a topic may have {0} presences, and this one has them already")]
     TooManyMetas(usize),
     /// The key has as many presences in the topic as
-    /// [`PresenceOptions::max_metas_per_key`](super::PresenceOptions::max_metas_per_key) allows.
+    /// [`PresenceOptions::with_max_metas_per_key`](super::PresenceOptions::with_max_metas_per_key) allows.
     #[error("a key may have {0} presences in a topic, and this one has them already")]
     TooManyMetasOfKey(usize),
     /// The server has no memory for another presence, or for a longer meta. Try again later.

@@ -63,7 +63,8 @@ pub(crate) use clock::Replica;
 pub(crate) use delta::{PresenceKey, ShardDiff};
 pub use error::TrackError;
 pub use meta::{Meta, PhxRef};
-pub use options::{PresenceMode, PresenceOptions};
+pub(crate) use options::PresenceMode;
+pub use options::PresenceOptions;
 pub use presences::{Listed, PresenceCount, PresenceDiff, Presences};
 pub(crate) use replication::{Replication, ReplicationOutput, WireMeta};
 pub use replication::{ReplicationOptions, ReplicationOptionsError};
@@ -111,7 +112,7 @@ pub trait Presence: Send + Sync + 'static {
     /// their order. Clients that join at the same time may share one list. A node makes no diffs for a topic in which
     /// it has no member, subscription, dispatcher or tracker.
     ///
-    /// Calls beyond [`PresenceOptions::max_fetches`] wait. If a call waits or runs longer than
+    /// Calls beyond [`PresenceOptions::with_max_fetches`] wait. If a call waits or runs longer than
     /// [`PresenceOptions::callback_timeout`], or panics, the list or the diff has the metas without added data.
     fn fetch(&self, topic: &Topic, presences: &mut Presences) -> impl Future<Output = ()> + Send {
         let _ = (topic, presences);

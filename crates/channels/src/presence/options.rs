@@ -22,11 +22,9 @@ use crate::cluster::BoxFuture;
 const LONGEST: Duration = Duration::from_secs(30 * 365 * 24 * 60 * 60);
 
 /// Selects what clients get about the presences of a topic.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum PresenceMode {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PresenceMode {
     /// Clients get all presences in `presence_state`, then the changes in `presence_diff`.
-    #[default]
     Full,
     /// Clients get only the number of presences: `presence_count` with `{"keys": n, "metas": m}`, whenever it changes.
     /// This is for topics with too many members for a list.
@@ -45,45 +43,20 @@ pub enum PresenceMode {
 /// let endpoint = Endpoint::new(Config::new()).with_presence("chat:*", options);
 /// ```
 #[derive(Clone)]
-#[non_exhaustive]
 pub struct PresenceOptions {
-    /// What clients get. Default: [`PresenceMode::Full`].
-    pub mode: PresenceMode,
-    /// The shortest time between two diffs of a topic. Changes in between are sent together. The first change after a
-    /// pause is sent immediately. Default: 50 ms. With zero, each change is sent separately, as in Phoenix.
-    pub window: Duration,
-    /// How long a presence is kept after its connection was lost. If its key is tracked again in this time, clients get
-    /// neither a leave nor a join. This assumes that a key stands for one user: a new presence takes over a lingering
-    /// one with the same key. If the user reconnects to another node, clients get a join for the new presence and a
-    /// leave for the old one, and the key stays in the list. When a node shuts down, the other nodes keep its presences
-    /// for this time. Default: zero, so a presence ends with its connection.
-    ///
-    /// The other nodes do not keep such a presence if its key has another one in the topic, even a lingering one. The
-    /// shutdown does not wait for the linger time, so the trackers of the stopping node see its presences leave.
-    ///
-    /// The presences of a stream of server-sent events also linger when its token expires.
-    pub linger: Duration,
-    /// The longest meta, in bytes of JSON. Default: 4 KiB. Other nodes do not see a meta larger than
-    /// [`Adapter::max_envelope_bytes`](crate::pubsub::Adapter::max_envelope_bytes); the server logs an error.
-    pub max_meta_bytes: usize,
-    /// The longest key. Default: 255 bytes.
-    pub max_key_bytes: usize,
-    /// How many keys one channel may track. Default: 16.
-    pub max_keys_per_channel: usize,
-    /// How many presences a topic may have, on all nodes together. Default: 100,000. At the limit, this node refuses to
-    /// track further presences in the topic.
-    pub max_metas_per_topic: usize,
-    /// How many presences a key may have in a topic, on all nodes together, for example the devices and tabs of a user.
-    /// Every client that joins gets all of them. Default: 1,000. At the limit, this node refuses to track further
-    /// presences of the key.
-    pub max_metas_per_key: usize,
+    pub(crate) mode: PresenceMode,
+    pub(crate) window: Duration,
+    pub(crate) linger: Duration,
+    pub(crate) max_meta_bytes: usize,
+    pub(crate) max_key_bytes: usize,
+    pub(crate) max_keys_per_channel: usize,
+    pub(crate) max_metas_per_topic: usize,
+    pub(crate) max_metas_per_key: usize,
     /// How long [`Presence::fetch`] and [`Tracker::handle_diff`](super::Tracker::handle_diff) may take. Default: 5 s. A
     /// call that takes longer is cancelled at its `await`, and clients get the metas without the data of `fetch`.
     /// Before a call of `fetch` begins, it may wait up to the same time for other calls to end.
     pub callback_timeout: Duration,
-    /// How many calls of [`Presence::fetch`] may run at a time for lists, and how many for diffs, in all topics of the
-    /// pattern together. Default: 64. Further calls wait; see [`callback_timeout`](Self::callback_timeout).
-    pub max_fetches: usize,
+    pub(crate) max_fetches: usize,
     pub(crate) dispatcher: Option<Dispatcher>,
 }
 
@@ -109,67 +82,86 @@ impl Default for PresenceOptions {
 }
 
 impl PresenceOptions {
-    /// The defaults.
+    /// The default options. Clients get all presences in `presence_state`, then the changes in `presence_diff`.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Clients get the number of presences, but no list.
+    /// Clients get only the number of presences: `presence_count` with `{"keys": n, "metas": m}`, whenever it changes.
+    /// Use this for topics with too many members for a list.
     #[must_use]
     pub fn count_only() -> Self {
         Self { mode: PresenceMode::CountOnly, ..Self::default() }
     }
 
-    /// Clients get nothing: the presences are for the server only.
+    /// Clients get nothing. [`Tracker`]s get diffs, and the server can list and count presences.
     #[must_use]
     pub fn server_only() -> Self {
         Self { mode: PresenceMode::ServerOnly, ..Self::default() }
     }
 
-    /// Sets how long changes are collected into one diff.
+    /// Sets the shortest time between two diffs of a topic. Default: 50 ms. Changes in between are sent together, and
+    /// the first change after a pause is sent immediately. With zero, each change is sent separately, as in Phoenix.
     #[must_use]
     pub fn with_window(self, window: Duration) -> Self {
         Self { window, ..self }
     }
 
-    /// Sets how long a presence is kept after its connection was lost.
+    /// Sets how long a presence stays listed after its connection is lost, or after the token of its stream of
+    /// server-sent events expires. Default: zero, so a presence ends with its connection.
+    ///
+    /// If the key is tracked again in this time, clients get neither a leave nor a join. This assumes that a key stands
+    /// for one user: a new presence takes over a lingering one with the same key. If the user reconnects to another
+    /// node, clients get a join for the new presence and a leave for the old one, and the key stays in the list.
+    ///
+    /// When a node shuts down, the other nodes keep each of its presences for this time, unless the key has another
+    /// presence in the topic, even a lingering one. The shutdown does not wait for this time, so the trackers of the
+    /// stopping node see its presences leave.
     #[must_use]
     pub fn with_linger(self, linger: Duration) -> Self {
         Self { linger, ..self }
     }
 
-    /// Sets the longest meta and the longest key, in bytes.
+    /// Sets the longest meta, in bytes of JSON, and the longest key, in bytes. Default: 4 KiB and 255 bytes. Tracking a
+    /// longer one fails.
+    ///
+    /// Other nodes do not see a meta larger than
+    /// [`Adapter::max_envelope_bytes`](crate::pubsub::Adapter::max_envelope_bytes); the server logs an error.
     #[must_use]
     pub fn with_max_bytes(self, max_meta_bytes: usize, max_key_bytes: usize) -> Self {
         Self { max_meta_bytes, max_key_bytes, ..self }
     }
 
-    /// Sets how many keys a channel may track.
+    /// Sets how many keys one channel may track. Default: 16. Tracking another key fails.
     #[must_use]
     pub fn with_max_keys_per_channel(self, max_keys_per_channel: usize) -> Self {
         Self { max_keys_per_channel, ..self }
     }
 
-    /// Sets how many presences a topic may have.
+    /// Sets how many presences a topic may have, on all nodes together. Default: 100,000. At the limit, this node
+    /// rejects further presences in the topic.
     #[must_use]
     pub fn with_max_metas_per_topic(self, max_metas_per_topic: usize) -> Self {
         Self { max_metas_per_topic, ..self }
     }
 
-    /// Sets how many presences a key may have in a topic.
+    /// Sets how many presences a key may have in a topic, on all nodes together, such as a user's devices and tabs.
+    /// Default: 1,000. At the limit, this node rejects further presences of the key, because every client that joins
+    /// gets all of them.
     #[must_use]
     pub fn with_max_metas_per_key(self, max_metas_per_key: usize) -> Self {
         Self { max_metas_per_key, ..self }
     }
 
-    /// Sets how long the application's callbacks may take.
+    /// Sets [`callback_timeout`](Self::callback_timeout).
     #[must_use]
     pub fn with_callback_timeout(self, callback_timeout: Duration) -> Self {
         Self { callback_timeout, ..self }
     }
 
-    /// Sets how many calls of [`Presence::fetch`] may run at a time for lists, and how many for diffs.
+    /// Sets how many calls of [`Presence::fetch`] may run at a time for lists, and how many for diffs, in all topics of
+    /// the pattern together. Default: 64. Further calls wait for up to [`callback_timeout`](Self::callback_timeout).
     #[must_use]
     pub fn with_max_fetches(self, max_fetches: usize) -> Self {
         Self { max_fetches, ..self }

@@ -49,8 +49,8 @@ impl Tracker for Lobby {
 
 /// The topic has space for two presences, which linger for 10 s.
 fn nodes(has_tracker: bool) -> [Node; 3] {
-    let (net, mut options) = (Net::default(), PresenceOptions::new().with_linger(secs(10)));
-    options.max_metas_per_topic = 2;
+    let net = Net::default();
+    let options = PresenceOptions::new().with_linger(secs(10)).with_max_metas_per_topic(2);
     let with = |endpoint: Endpoint| {
         let endpoint = endpoint.socket::<User>("/socket").with_presence(TOPIC, options.clone());
         if has_tracker { endpoint.with_tracker(TOPIC, Lobby) } else { endpoint }

@@ -64,7 +64,7 @@ impl Phoenix {
     /// except `:phx_ref` and `:phx_ref_prev`. **So a `fetch/2` that reads `meta.id` crashes the Tracker of Phoenix.**
     /// Name such keys in [`with_meta_atom_keys`](Self::with_meta_atom_keys).
     ///
-    /// Topics in which [clients get no list](wingbeat_channels::presence::PresenceMode)
+    /// Topics in which [clients get no list](wingbeat_channels::presence::PresenceOptions::count_only)
     /// are not sent to Phoenix. The node leaves out a presence, with a warning, if it cannot be converted, or exceeds:
     ///
     /// - the topic's [limits](wingbeat_channels::presence::PresenceOptions) for a key and a meta;

@@ -7,34 +7,19 @@ use crate::times::{PRESENCE_GONE_AFTER, PRESENCE_PERIOD, PRESENCE_SILENT_PERIODS
 
 /// How nodes exchange their presences, and when a silent node counts as down. All nodes should have the same options.
 ///
-/// The presences of a node that crashes leave after [`down_period`](Self::down_period). A node that shuts down notifies
-/// the other nodes. Only the heartbeats that nodes send each other show that a node is alive, so a short `down_period`
-/// needs more of them. It also causes false alarms if the network or a node pauses for that long: presences then leave
-/// and join again. With [`fast`](Self::fast), a crashed node is detected within seconds.
+/// The presences of a node that crashes leave after the [down period](Self::with_down_period). A node that shuts down
+/// notifies the other nodes. Only the heartbeats that nodes send each other show that a node is alive, so a short down
+/// period needs more of them. It also causes false alarms if the network or a node pauses for that long: presences then
+/// leave and join again. With [`fast`](Self::fast), a crashed node is detected within seconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ReplicationOptions {
-    /// How often a node sends its collected changes to the others. Default: 1.5 s. A node first sends after a random
-    /// delay of up to a quarter of this period, so that nodes that start together do not all send at once.
-    pub broadcast_period: Duration,
-    /// The number of broadcast periods without a change after which a node sends the other nodes a heartbeat anyway, to
-    /// show that it is alive. Default: 10.
-    pub max_silent_periods: u32,
-    /// How long a node may send nothing before it counts as down. Its presences then leave, and join again when it is
-    /// back. Default: 30 s.
-    pub down_period: Duration,
-    /// How long a node may send nothing before the other nodes discard all that they have stored about it. Default: 20
-    /// min.
-    pub permdown_period: Duration,
-    /// The number of periods between a node's requests for the changes that it has missed. Default: 2.
-    pub clock_sample_periods: u32,
-    /// How many of the latest leaves of its own presences a node remembers. Default: 10,000. Another node that has
-    /// missed at most this many leaves gets exactly the changes that it has missed. A node that has missed more gets
-    /// all presences. Phoenix instead keeps three generations of changes, of 100, 1,000 and 10,000.
-    pub max_delta_size: usize,
-    /// Whether a node that shuts down notifies the other nodes, so that its presences leave at once, or after their
-    /// [linger](crate::PresenceOptions::linger). Default: yes.
-    pub permdown_on_shutdown: bool,
+    pub(crate) broadcast_period: Duration,
+    pub(crate) max_silent_periods: u32,
+    pub(crate) down_period: Duration,
+    pub(crate) permdown_period: Duration,
+    pub(crate) clock_sample_periods: u32,
+    pub(crate) max_delta_size: usize,
+    pub(crate) permdown_on_shutdown: bool,
 }
 
 impl Default for ReplicationOptions {
@@ -71,32 +56,41 @@ impl ReplicationOptions {
         }
     }
 
-    /// Sets how often a node sends its changes to the other nodes, and after how many periods without a change it sends
-    /// them a heartbeat.
+    /// Sets how often a node sends its collected changes to the other nodes. Default: 1.5 s. A node first sends after a
+    /// random delay of up to a quarter of this period, so that nodes that start together do not send together.
+    ///
+    /// After `max_silent_periods` without a change, the node sends a heartbeat to show that it is alive. Default: 10.
     #[must_use]
     pub fn with_broadcast_period(self, broadcast_period: Duration, max_silent_periods: u32) -> Self {
         Self { broadcast_period, max_silent_periods, ..self }
     }
 
-    /// Sets when a silent node is down, and when it is forgotten.
+    /// Sets how long a node may send nothing before it counts as down. Default: 30 s. Its presences then leave, and
+    /// join again when it is back.
+    ///
+    /// After a silence of `permdown_period`, the other nodes discard all that they know about the node. Default: 20
+    /// minutes.
     #[must_use]
     pub fn with_down_period(self, down_period: Duration, permdown_period: Duration) -> Self {
         Self { down_period, permdown_period, ..self }
     }
 
-    /// Sets the number of periods between a node's requests for the changes that it has missed.
+    /// Sets the number of broadcast periods between a node's requests for the changes that it has missed. Default: 2.
     #[must_use]
     pub fn with_clock_sample_periods(self, clock_sample_periods: u32) -> Self {
         Self { clock_sample_periods, ..self }
     }
 
-    /// Sets how many of the latest leaves of its own presences a node remembers, for other nodes that have missed them.
+    /// Sets how many of the latest leaves of its own presences a node remembers. Default: 10,000. Another node that has
+    /// missed at most this many leaves gets only the changes that it has missed. A node that has missed more gets all
+    /// presences. Phoenix instead keeps three generations of changes, of 100, 1,000 and 10,000.
     #[must_use]
     pub fn with_max_delta_size(self, max_delta_size: usize) -> Self {
         Self { max_delta_size, ..self }
     }
 
-    /// Sets whether a node that shuts down notifies the other nodes.
+    /// Sets whether a node that shuts down notifies the other nodes, so that its presences leave immediately, or after
+    /// their [linger time](crate::PresenceOptions::with_linger). Default: `true`.
     #[must_use]
     pub fn with_permdown_on_shutdown(self, permdown_on_shutdown: bool) -> Self {
         Self { permdown_on_shutdown, ..self }
