@@ -4,8 +4,9 @@
 use std::time::Duration;
 
 use wingbeat_channels::pubsub::Adapter as _;
-use wingbeat_engine::hooks::{HeldPort, a_log_appends_together_and_trims, skip};
-use wingbeat_engine::testing::{Server, a_log_keeps_its_order, a_node_serves_alone_and_comes_back};
+use wingbeat_engine::testing::{
+    HeldPort, Server, a_log_appends_together_and_trims, a_log_keeps_its_order, a_node_serves_alone_and_comes_back, skip,
+};
 use wingbeat_nats::Nats;
 use wingbeat_testkit::{Folder, eventually_async};
 

@@ -7,9 +7,9 @@ use serde_json::json;
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_channels::testing::adapter_suite;
-use wingbeat_engine::hooks::histories_outlive_their_nodes;
 use wingbeat_engine::testing::{
     Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
+    histories_outlive_their_nodes,
 };
 use wingbeat_nats::Nats;
 

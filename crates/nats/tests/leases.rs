@@ -13,8 +13,7 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 use wingbeat_channels::pubsub::{Claim, Leases};
 use wingbeat_channels::testing::epoch_suite;
-use wingbeat_engine::hooks::skip;
-use wingbeat_engine::testing::Server;
+use wingbeat_engine::testing::{Server, skip};
 use wingbeat_nats::Nats;
 use wingbeat_testkit::{Fault, FaultyProxy, Folder, eventually_async};
 

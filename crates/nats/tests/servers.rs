@@ -8,8 +8,8 @@ use async_nats::jetstream;
 use futures_util::StreamExt as _;
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::Adapter as _;
-use wingbeat_engine::hooks::{HeldPort, silence};
-use wingbeat_engine::testing::Server;
+use wingbeat_engine::hooks::silence;
+use wingbeat_engine::testing::{HeldPort, Server};
 use wingbeat_nats::Nats;
 use wingbeat_testkit::{Folder, PATIENCE, eventually_async};
 

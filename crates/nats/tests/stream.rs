@@ -7,8 +7,7 @@ use futures_util::StreamExt as _;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::{Adapter as _, LogLimits, NewEntry};
-use wingbeat_engine::hooks::skip;
-use wingbeat_engine::testing::Server;
+use wingbeat_engine::testing::{Server, skip};
 use wingbeat_nats::Nats;
 use wingbeat_testkit::{Folder, PATIENCE};
 

@@ -13,8 +13,7 @@ use rcgen::{
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_channels::{Config, Endpoint, not_found};
-use wingbeat_engine::hooks::HeldPort;
-use wingbeat_engine::testing::Server;
+use wingbeat_engine::testing::{HeldPort, Server};
 use wingbeat_postgres::Postgres;
 use x509_cert::der::asn1::BitString;
 use x509_cert::der::{Decode as _, Encode as _};

@@ -9,9 +9,9 @@ use tokio::time::sleep;
 use wingbeat_channels::pubsub::{Adapter, AdapterError, BroadcastError, Claim, LogLimits};
 use wingbeat_channels::testing::{adapter_suite, epoch_suite};
 use wingbeat_channels::{Config, Endpoint, History, not_found};
-use wingbeat_engine::hooks::{a_log_appends_together_and_trims, histories_outlive_their_nodes};
 use wingbeat_engine::testing::{
-    Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
+    Server, a_log_appends_together_and_trims, a_log_keeps_its_order, a_log_outlives_a_restart,
+    a_node_serves_alone_and_comes_back, histories_outlive_their_nodes,
 };
 use wingbeat_postgres::Postgres;
 use wingbeat_testkit::{Fault, FaultyProxy, PATIENCE, eventually_async};

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use wingbeat_engine::hooks::{LONGEST_ROUND_TRIP, a_distant_node_reads_a_burst_in_few_reads};
-use wingbeat_engine::testing::Server;
+use wingbeat_engine::testing::{LONGEST_ROUND_TRIP, Server, a_distant_node_reads_a_burst_in_few_reads};
 use wingbeat_postgres::Postgres;
 use wingbeat_testkit::{Fault, FaultyProxy};
 

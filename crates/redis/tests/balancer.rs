@@ -6,8 +6,7 @@ use serde_json::json;
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_channels::{Config, Endpoint, History, not_found};
-use wingbeat_engine::hooks::HeldPort;
-use wingbeat_engine::testing::Server;
+use wingbeat_engine::testing::{HeldPort, Server};
 use wingbeat_redis::Redis;
 use wingbeat_testkit::{Fault, FaultyProxy, PATIENCE};
 

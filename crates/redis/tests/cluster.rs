@@ -4,9 +4,9 @@
 use serde_json::json;
 use tokio::time::timeout;
 use wingbeat_channels::testing::adapter_suite;
-use wingbeat_engine::hooks::{a_log_appends_together_and_trims, histories_outlive_their_nodes};
 use wingbeat_engine::testing::{
-    Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
+    Server, a_log_appends_together_and_trims, a_log_keeps_its_order, a_log_outlives_a_restart,
+    a_node_serves_alone_and_comes_back, histories_outlive_their_nodes,
 };
 use wingbeat_redis::Redis;
 use wingbeat_testkit::PATIENCE;

@@ -1,7 +1,6 @@
 //! Tests a node whose broker is far away.
 
-use wingbeat_engine::hooks::{LONGEST_ROUND_TRIP, a_distant_node_reads_a_burst_in_few_reads};
-use wingbeat_engine::testing::Server;
+use wingbeat_engine::testing::{LONGEST_ROUND_TRIP, Server, a_distant_node_reads_a_burst_in_few_reads};
 use wingbeat_redis::Redis;
 use wingbeat_testkit::{Fault, FaultyProxy};
 

@@ -4,9 +4,8 @@ use std::sync::LazyLock;
 
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_channels::testing::adapter_suite;
-use wingbeat_engine::hooks::HeldPort;
 use wingbeat_engine::testing::{
-    Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
+    HeldPort, Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
 };
 use wingbeat_redis::Redis;
 use wingbeat_testkit::{Folder, eventually_async};

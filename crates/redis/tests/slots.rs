@@ -4,8 +4,7 @@ use std::path::Path;
 
 use redis::TlsCertificates;
 use wingbeat_channels::testing::adapter_suite;
-use wingbeat_engine::hooks::HeldPort;
-use wingbeat_engine::testing::{Server, a_log_keeps_its_order};
+use wingbeat_engine::testing::{HeldPort, Server, a_log_keeps_its_order};
 use wingbeat_redis::{Redis, Routing};
 use wingbeat_testkit::{Folder, eventually_async};
 

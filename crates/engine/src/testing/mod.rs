@@ -1,26 +1,31 @@
 //! Tests that each adapter for a broker must pass: they stop and restart its server, which this module also runs. The
 //! tests that need only a running broker are in `wingbeat_channels::testing::adapter_suite`.
 
-pub(crate) mod distance;
+mod distance;
 mod kind;
 mod lines;
-pub(crate) mod log;
+mod log;
 mod outage;
 mod routing;
 mod server;
-pub(crate) mod skip;
-pub(crate) mod system;
+mod skip;
+mod system;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use distance::{LONGEST_ROUND_TRIP, a_distant_node_reads_a_burst_in_few_reads};
 pub use lines::an_outage_is_two_lines_without_credentials;
-pub use log::{a_log_keeps_its_order, a_log_outlives_a_restart};
+pub use log::{
+    a_log_appends_together_and_trims, a_log_keeps_its_order, a_log_outlives_a_restart, histories_outlive_their_nodes,
+};
 pub use outage::a_node_serves_alone_and_comes_back;
 pub use routing::{
     a_node_receives_only_its_topics, topics_are_subscribed_again, topics_keep_their_order_with_other_broadcasts,
 };
 pub use server::Server;
+pub use skip::{find_or_skip, skip};
+pub use system::HeldPort;
 use tokio::time::{sleep, timeout};
 use wingbeat_channels::pubsub::Adapter;
 use wingbeat_channels::{Config, Endpoint, EndpointHandle, Running, Subscription, not_found};

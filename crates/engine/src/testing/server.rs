@@ -79,7 +79,6 @@ impl Server {
     }
 
     /// Keeps further ports reserved that the configuration names, until the server is dropped.
-    #[doc(hidden)]
     #[must_use]
     pub fn holding(mut self, ports: impl IntoIterator<Item = HeldPort>) -> Self {
         self.other_ports.extend(ports);
@@ -114,14 +113,12 @@ impl Server {
     }
 
     /// Ends the server in an orderly way. Its files stay.
-    #[doc(hidden)]
     pub fn stop(&mut self) {
         self.signal(self.kind.stop_signal());
         self.wait();
     }
 
     /// Sends a signal, such as `STOP`, to the server. The processes of PostgreSQL's connections do not get it.
-    #[doc(hidden)]
     pub fn signal(&self, name: &str) {
         let id = self.child.as_ref().expect("the server runs").id();
         let status = Command::new("sh").arg("-c").arg(format!("kill -{name} {id}")).status();
@@ -134,7 +131,6 @@ impl Server {
     }
 
     /// The folder with the server's files. For PostgreSQL, it is the data folder, and has the Unix socket.
-    #[doc(hidden)]
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.folder

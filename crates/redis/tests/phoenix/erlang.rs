@@ -7,7 +7,7 @@ use std::io::Write as _;
 use std::process::{Command, Stdio};
 use std::thread;
 
-use wingbeat_engine::hooks::find_or_skip;
+use wingbeat_engine::testing::find_or_skip;
 
 use super::app::hex;
 use super::published::Case;
