@@ -28,7 +28,6 @@ use crate::endpoint::Endpoint;
 pub use crate::endpoint::assets::BUNDLE as CLIENT_BUNDLE;
 use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
-pub use crate::history::log_entry;
 pub use crate::pubsub::sending::LogConfirmation;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
@@ -271,23 +270,16 @@ pub fn check(event: &str, payload: impl IntoPayload) -> Result<Payload, Broadcas
 
 #[doc(hidden)]
 impl Inbound {
-    /// Whether the inbox of a worker would refuse a broadcast now.
-    pub fn is_full(&self) -> bool {
-        self.local
-            .workers()
-            .is_some_and(|workers| crate::worker::post::check_inboxes(workers, usize::MAX) == Err(SendError::Busy))
-    }
-
     /// The memory of the node.
     pub fn memory(&self) -> &ServerMemory {
         &self.local.context.memory
     }
 
-    /// Reports that the adapter has connected again, so it may have missed envelopes. The node also polls
-    /// [`Adapter::is_connected`](crate::pubsub::Adapter::is_connected), but would not notice a short outage that way.
-    pub fn handle_reconnected(&self) {
-        self.nodes.handle_disconnected();
-        self.nodes.asked.notify_one();
+    /// Lets the node exchange broadcasts and presences with Phoenix nodes. Call this once, when the adapter starts.
+    pub fn set_bridge(&self, bridge: Box<dyn Bridge>) {
+        if let Some(slot) = self.bridge.upgrade() {
+            slot.get_or_init(|| bridge);
+        }
     }
 
     /// Whether a client or a task of this node needs a broadcast.

@@ -10,7 +10,9 @@ use wingbeat_channels::pubsub::{
     Adapter, AdapterError, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES, Inbound, Leases, LogLimits, SharedLog,
 };
 
-use crate::{Calls, Engine, Fault, Link, Outgoing, QueueLimits, Routing, UnusableLog, random_node_name};
+use crate::names::random_node_name;
+use crate::unusable::UnusableLog;
+use crate::{Calls, Engine, Fault, Link, Outgoing, QueueLimits, Routing};
 
 /// The settings that only one kind of broker has, such as its addresses. From them, the methods of this trait create
 /// the engine, the shared log and the leases of an adapter.
@@ -35,7 +37,7 @@ pub trait Broker: Send + Sync + 'static {
         usize::MAX
     }
 
-    /// See [`Adapter::bridge`].
+    /// The bridge to Phoenix nodes, if the application wants one.
     fn bridge(_: &Arc<Link<Self::Engine>>) -> Option<Box<dyn Bridge>> {
         None
     }
@@ -64,13 +66,7 @@ pub struct BrokerAdapter<B: Broker> {
     pub settings: Settings,
     /// The settings of this kind of broker. Changing them has no effect once the adapter has created its `Link`.
     pub broker: B,
-    linked: OnceLock<LinkedParts<B::Engine>>,
-}
-
-/// The parts of an adapter that are created from its settings.
-struct LinkedParts<E: Engine> {
-    link: Arc<Link<E>>,
-    bridge: Option<Box<dyn Bridge>>,
+    link: OnceLock<Arc<Link<B::Engine>>>,
 }
 
 impl<B: Broker> BrokerAdapter<B> {
@@ -84,29 +80,29 @@ impl<B: Broker> BrokerAdapter<B> {
             max_envelope_bytes: DEFAULT_MAX_ENVELOPE_BYTES,
             connect_timeout: Duration::from_secs(5),
         };
-        Self { settings, broker, linked: OnceLock::new() }
+        Self { settings, broker, link: OnceLock::new() }
     }
 
     /// Returns the link, and creates it at the first call. If the settings are wrong, [`Adapter::start`] reports the
     /// error.
-    fn linked(&self) -> Result<&LinkedParts<B::Engine>, Fault> {
-        if let Some(linked) = self.linked.get() {
-            return Ok(linked);
+    fn try_link(&self) -> Result<&Arc<Link<B::Engine>>, Fault> {
+        if let Some(link) = self.link.get() {
+            return Ok(link);
         }
         let link = Arc::new(Link::with_limits(self.broker.engine(&self.settings)?, self.settings.queue));
-        Ok(self.linked.get_or_init(|| LinkedParts { bridge: B::bridge(&link), link }))
+        Ok(self.link.get_or_init(|| link))
     }
 
     /// Returns the link, and creates it if needed, so that it can record a subscription before the start. An adapter
     /// with wrong settings counts as closed.
     fn link(&self) -> Result<&Link<B::Engine>, AdapterError> {
-        self.linked().map(|linked| &*linked.link).map_err(|_| AdapterError::Closed)
+        self.try_link().map(Arc::as_ref).map_err(|_| AdapterError::Closed)
     }
 
     /// Returns the link if it exists. A query such as `is_connected` must not create the link, because later changes of
     /// the settings would then have no effect.
     fn existing_link(&self) -> Option<&Link<B::Engine>> {
-        self.linked.get().map(|linked| &*linked.link)
+        self.link.get().map(Arc::as_ref)
     }
 }
 
@@ -116,7 +112,11 @@ impl<B: Broker> Adapter for BrokerAdapter<B> {
     }
 
     fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
-        self.linked().map_err(AdapterError::Engine)?.link.start(inbound, self.settings.connect_timeout)
+        let link = self.try_link().map_err(AdapterError::Engine)?;
+        if let Some(bridge) = B::bridge(link) {
+            inbound.set_bridge(bridge);
+        }
+        link.start(inbound, self.settings.connect_timeout)
     }
 
     fn broadcast(&self, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
@@ -139,17 +139,17 @@ impl<B: Broker> Adapter for BrokerAdapter<B> {
     }
 
     fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
-        Some(match self.linked() {
-            Ok(linked) => linked.link.after_subscriptions(self.broker.log(linked.link.calls(), limits)),
+        Some(match self.try_link() {
+            Ok(link) => link.after_subscriptions(self.broker.log(link.calls(), limits)),
             Err(error) => Arc::new(UnusableLog::new(&error)),
         })
     }
 
     fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
-        Some(match self.linked() {
-            Ok(linked) => {
-                linked.link.expect_leases();
-                self.broker.leases(linked.link.calls(), duration)
+        Some(match self.try_link() {
+            Ok(link) => {
+                link.expect_leases();
+                self.broker.leases(link.calls(), duration)
             }
             Err(error) => Arc::new(UnusableLog::new(&error)),
         })
@@ -194,10 +194,6 @@ impl<B: Broker> Adapter for BrokerAdapter<B> {
 
     fn has_messages_in_log(&self) -> bool {
         B::HAS_MESSAGES_IN_LOG
-    }
-
-    fn bridge(&self) -> Option<&dyn Bridge> {
-        self.linked().ok()?.bridge.as_deref()
     }
 }
 

@@ -1,8 +1,11 @@
-//! Shared code for broker adapters: a bounded queue, a thread that connects and sends, and reconnection logic.
+//! The code that Wingbeat's adapters for NATS, Redis and PostgreSQL share: a bounded queue, a thread that connects and
+//! sends, and reconnection logic.
 //!
-//! A broker is a server, such as NATS or Redis, that carries broadcasts between nodes. An adapter implements
-//! [`Engine`], which defines how to connect and how to send. [`Link`] does the rest of the work of an
+//! This crate is internal to Wingbeat, and its API may change in any release. To add a broker, implement
 //! [`Adapter`](wingbeat_channels::pubsub::Adapter).
+//!
+//! Each of the three adapters implements [`Engine`], which defines how to connect and how to send. [`Link`] does the
+//! rest of its work.
 //!
 //! An adapter guarantees that broadcasts sent from one thread arrive in order, across all topics. If it supports
 //! leases, the guarantee also applies across threads and to broadcasts addressed to a single node. A link therefore has
@@ -44,12 +47,11 @@ use std::convert::Infallible;
 use std::fmt;
 
 pub use link::{Calls, Link};
-pub use names::{Cluster, InvalidName, random_node_name};
+pub use names::{Cluster, InvalidName};
 pub use outbox::QueueLimits;
 pub use packet::{Outgoing, Packet};
 pub use routing::{InvalidRouting, Routing, TopicChanges, TopicKey};
 pub use session::{ConnectError, Fault, Session};
-pub use unusable::UnusableLog;
 pub use urls::parse_urls;
 
 const NO_ROUTING: &str = "this adapter cannot route by topic";
@@ -81,7 +83,6 @@ pub trait Engine: fmt::Debug + Send + Sync + 'static {
     fn connect(&self, session: Session) -> impl Future<Output = Result<Self::Connection, ConnectError>>;
 
     /// Does the work that a connection needs while it lasts, such as a [`Handover`](hooks::Handover).
-    #[doc(hidden)]
     fn maintain(&self, _: &Self::Connection) -> impl Future<Output = Infallible> {
         std::future::pending()
     }
@@ -111,7 +112,6 @@ pub trait Engine: fmt::Debug + Send + Sync + 'static {
     fn confirm(&self, connection: &Self::Connection) -> impl Future<Output = Result<(), Fault>>;
 
     /// Whether the link may send later packets while [`confirm`](Self::confirm) waits.
-    #[doc(hidden)]
     fn sends_while_confirming(&self) -> bool {
         false
     }
@@ -148,13 +148,11 @@ pub trait Engine: fmt::Debug + Send + Sync + 'static {
 
     /// Whether the part of the broker that carries this topic is down, although the connection lasts. The link then
     /// refuses the topic's broadcasts. Workers call this, so it must not block.
-    #[doc(hidden)]
     fn is_topic_down(&self, _: &Self::Connection, _: TopicKey) -> bool {
         false
     }
 
     /// Sends packets to servers of another kind, such as Phoenix, unchanged and in order.
-    #[doc(hidden)]
     fn send_foreign(&self, _: &Self::Connection, _: &[bytes::Bytes]) -> impl Future<Output = Result<(), Fault>> {
         async { Err("this adapter knows no other kind of server".into()) }
     }

@@ -152,7 +152,6 @@ impl<E: Engine> Link<E> {
     }
 
     /// Queues a packet for [`Engine::send_foreign`]. Never blocks.
-    #[doc(hidden)]
     pub fn send_foreign(&self, packet: Bytes) -> Result<(), AdapterError> {
         self.shared.outbox.push_foreign(packet, E::NAME)
     }
@@ -256,12 +255,6 @@ fn to_adapter_error(fault: Fault) -> AdapterError {
 #[derive(Debug)]
 pub struct Calls<E: Engine>(Arc<LinkState<E>>);
 
-// The locks of `parking_lot` do not implement the traits for unwind safety, but programs may depend on a `Link` having
-// them.
-impl<E: Engine> std::panic::RefUnwindSafe for LinkState<E> {}
-impl<E: Engine> std::panic::RefUnwindSafe for Link<E> {}
-impl<E: Engine> std::panic::UnwindSafe for Link<E> {}
-
 impl<E: Engine> Calls<E> {
     /// The [`Engine`] that the link was created with.
     #[must_use]
@@ -292,7 +285,6 @@ impl<E: Engine> Calls<E> {
 
     /// As [`call`](Self::call), but runs `call` in the caller's task, so the link's thread need not wake for it. The
     /// caller's runtime gets the timers, sockets and tasks of `call`, and these do not end with the connection.
-    #[doc(hidden)]
     pub async fn call_in_place<T, F>(&self, call: impl FnOnce(Arc<E::Connection>) -> F) -> Result<T, AdapterError>
     where
         F: Future<Output = Result<T, Fault>>,

@@ -40,8 +40,7 @@ impl fmt::Display for Cluster {
 ///
 /// # Panics
 /// If the system has no randomness.
-#[must_use]
-pub fn random_node_name() -> String {
+pub(crate) fn random_node_name() -> String {
     format!("node-{:016x}", wingbeat_base::random_u64())
 }
 

@@ -91,7 +91,6 @@ impl Session {
 
     /// The endpoint's receiver, for messages that do not arrive in a `Packet`. `None` once the link is closed. Blocks
     /// as [`deliver`](Self::deliver) does.
-    #[doc(hidden)]
     #[must_use]
     pub fn inbound(&self) -> Option<&Inbound> {
         self.patience.wait_while(|| self.inbound.is_full());
@@ -99,7 +98,6 @@ impl Session {
     }
 
     /// Whether the node uses leases. Leases need a connection of their own, so that no broadcast delays a renewal.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_leases(&self) -> bool {
         self.has_leases
@@ -114,7 +112,6 @@ impl Session {
     }
 
     /// As [`handle_unsubscribed`](Self::handle_unsubscribed) for each topic that `is_lost` selects, but logs nothing.
-    #[doc(hidden)]
     pub fn handle_unsubscribed_if(&self, is_lost: impl Fn(TopicKey) -> bool) {
         if let Some(subscriptions) = &self.subscriptions {
             subscriptions.change(|interest| interest.handle_unsubscribed_if(is_lost));
@@ -140,7 +137,6 @@ impl Session {
     }
 
     /// Returns a session that delivers as this one does, but ends separately. The link does not notice its end.
-    #[doc(hidden)]
     #[must_use]
     pub fn fork(&self) -> Self {
         Self { end: watch::Sender::new(None), ..self.clone() }
@@ -148,13 +144,11 @@ impl Session {
 
     /// Reports a packet that this connection sends. An adapter that uses a [`Handover`](crate::hooks::Handover) must
     /// call this.
-    #[doc(hidden)]
     pub fn handle_sent(&self, payload: &[u8]) {
         self.gate.lock().handle_sent(self.connection, payload);
     }
 
     /// Whether the session has [ended](Self::end).
-    #[doc(hidden)]
     #[must_use]
     pub fn has_ended(&self) -> bool {
         self.end.borrow().is_some()

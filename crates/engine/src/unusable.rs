@@ -10,12 +10,11 @@ use crate::Fault;
 /// The endpoint asks for the shared log before it starts the adapter. If it got none, it would report that the adapter
 /// has no shared log. With this type, the start reports the real error.
 #[derive(Debug)]
-pub struct UnusableLog(String);
+pub(crate) struct UnusableLog(String);
 
 impl UnusableLog {
     /// Creates the shared log of an adapter that failed with this error.
-    #[must_use]
-    pub fn new(error: &Fault) -> Self {
+    pub(crate) fn new(error: &Fault) -> Self {
         Self(error.to_string())
     }
 

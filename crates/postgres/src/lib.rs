@@ -72,8 +72,6 @@ pub struct Postgres {
     adapter: BrokerAdapter<Options>,
 }
 
-wingbeat_base::unwind_safe!(Postgres);
-
 struct Options {
     connection_string: String,
 }

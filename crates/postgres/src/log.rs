@@ -21,7 +21,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tokio_postgres::Row;
 use wingbeat_base::random_u64;
-use wingbeat_channels::hooks::log_entry;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, NewEntry, SharedLog};
 use wingbeat_engine::hooks::ReadSize;
 use wingbeat_engine::{Calls, Fault};
@@ -327,7 +326,7 @@ fn decode(row: &Row) -> Result<LogRow, Fault> {
             let body = if kind == OF_OUTBOX { body } else { &[0; 3] };
             // Each message has three fields, separated by zero bytes: its topic, its event and its JSON.
             let fields = Vec::from_iter(body.split(|byte| *byte == 0));
-            log_entry(row.try_get::<_, i64>("id")?.cast_unsigned(), added_at, fields.as_chunks().0)
+            LogEntry::encode_broadcasts(row.try_get::<_, i64>("id")?.cast_unsigned(), added_at, fields.as_chunks().0)
         }
     };
     let offset = row.try_get::<_, i64>("number")?.try_into()?;

@@ -114,8 +114,6 @@ pub struct Redis {
     adapter: BrokerAdapter<Options>,
 }
 
-wingbeat_base::unwind_safe!(Redis);
-
 #[derive(Default)]
 struct Options {
     servers: String,

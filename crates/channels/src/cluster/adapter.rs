@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::bridge::Bridge;
 use super::inbound::Inbound;
 use super::leases::Leases;
 use super::shared_log::SharedLog;
@@ -63,9 +62,9 @@ pub trait Adapter: Send + Sync + 'static {
     }
 
     /// The shared log, for topics with [history](crate::Endpoint::with_history). Called once, before
-    /// [`start`](Self::start), and only if there are such topics. The limits include space for checkpoints of the
-    /// histories, which running nodes append for nodes that start later. Default: `None`; an endpoint with histories
-    /// then does not start.
+    /// [`start`](Self::start), and only if the node has such topics, or the broker
+    /// [adds broadcasts](Self::has_messages_in_log). The limits include space for checkpoints of the histories, which
+    /// running nodes append for nodes that start later. Default: `None`; an endpoint with histories then does not start.
     fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
         let _ = limits;
         None
@@ -108,9 +107,10 @@ pub trait Adapter: Send + Sync + 'static {
         false
     }
 
-    /// Whether this node must subscribe to a topic to receive the broadcasts that are routed by that topic. Only for
-    /// the crate `wingbeat-engine`: it may change in any release.
-    #[doc(hidden)]
+    /// Whether this node receives the broadcasts of [`topic_broadcast`](Self::topic_broadcast) from nodes that route by
+    /// topic. If not, those nodes send it all their broadcasts. Default: [`routes_by_topic`](Self::routes_by_topic).
+    ///
+    /// To change the routing of a running cluster, first let all nodes subscribe by topic without routing by it.
     fn subscribes_by_topic(&self) -> bool {
         self.routes_by_topic()
     }
@@ -138,26 +138,18 @@ pub trait Adapter: Send + Sync + 'static {
         let _ = topic;
     }
 
-    /// Whether the part of the broker that carries `topic` is down, although the adapter is connected. Only for the
-    /// crate `wingbeat-redis`: it may change in any release.
-    #[doc(hidden)]
+    /// Whether the part of the broker that carries `topic`, such as one shard, is down although the adapter is
+    /// connected. The node then does not count a kick from that topic as sent. Default: `false`.
     fn is_topic_down(&self, topic: &str) -> bool {
         let _ = topic;
         false
     }
 
-    /// Whether the broker itself adds messages of any topic to the [shared log](Self::log). A node then reads it even
-    /// without histories. Only for the crate `wingbeat-postgres`: it may change in any release.
-    #[doc(hidden)]
+    /// Whether the broker itself adds broadcasts of any topic to the [shared log](Self::log), as PostgreSQL does for
+    /// broadcasts from SQL. A node then opens the log even without histories. Encode such entries with
+    /// [`LogEntry::encode_broadcasts`](super::LogEntry::encode_broadcasts). Default: `false`.
     fn has_messages_in_log(&self) -> bool {
         false
-    }
-
-    /// The bridge that exchanges messages with Phoenix nodes. Only for the crate `wingbeat-redis`: it may change in any
-    /// release.
-    #[doc(hidden)]
-    fn bridge(&self) -> Option<&dyn Bridge> {
-        None
     }
 }
 
@@ -249,10 +241,6 @@ impl<T: AdapterWrapper> Adapter for T {
 
     fn has_messages_in_log(&self) -> bool {
         self.inner().has_messages_in_log()
-    }
-
-    fn bridge(&self) -> Option<&dyn Bridge> {
-        self.inner().bridge()
     }
 }
 

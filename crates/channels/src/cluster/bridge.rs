@@ -11,7 +11,7 @@ use wingbeat_transport::hooks::ServerMemory;
 
 use super::adapter::AdapterError;
 
-/// The part of an [adapter](super::Adapter::bridge) that talks to Phoenix nodes.
+/// The part of an adapter that talks to Phoenix nodes. The adapter passes it to `Inbound::set_bridge` when it starts.
 pub trait Bridge: Send + Sync {
     /// Queues a broadcast of this node for the Phoenix nodes. Must not block. Returns `false`, and logs the reason, if
     /// the broadcast cannot be encoded for Phoenix.

@@ -3,19 +3,20 @@
 //! broker may return them.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::SendError;
 
+use super::bridge::Bridge;
 use super::bundle;
 use super::delivered::DeliveredCalls;
 use super::nodes::Nodes;
 use super::subsystem::{Subsystem, SubsystemHandlers};
 use crate::delivery::Broadcast;
 use crate::envelope::{Envelope, EnvelopeError};
-use crate::worker::{LocalDelivery, Removal};
+use crate::worker::{LocalDelivery, Removal, post};
 
 /// Receives the envelopes of other nodes from an adapter. Clones are cheap.
 #[derive(Clone)]
@@ -24,6 +25,8 @@ pub struct Inbound {
     pub(super) handlers: Arc<SubsystemHandlers>,
     pub(crate) nodes: Arc<Nodes>,
     pub(super) delivered: Arc<DeliveredCalls>,
+    /// Weak, because the bridge holds the connection to the broker, which holds this `Inbound`.
+    pub(crate) bridge: Weak<OnceLock<Box<dyn Bridge>>>,
     pub(super) node: Arc<str>,
     pub(super) max_bytes: usize,
 }
@@ -66,6 +69,21 @@ impl Inbound {
             delivered = delivered.and(self.receive(envelope.as_ref(), &mut broadcasts).map_err(warn));
         }
         delivered.and(self.local.deliver_all(broadcasts).map_err(warn))
+    }
+
+    /// Whether a worker is so far behind that it would reject a broadcast now. An adapter can then pause briefly before
+    /// it [delivers](Self::deliver) more.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.local.workers().is_some_and(|workers| post::check_inboxes(workers, usize::MAX) == Err(SendError::Busy))
+    }
+
+    /// Reports that the adapter has connected again, so that the node fetches the logouts and kicks that it has missed.
+    /// The node also polls [`Adapter::is_connected`](super::Adapter::is_connected), but would not notice a short outage
+    /// that way.
+    pub fn handle_reconnected(&self) {
+        self.nodes.handle_disconnected();
+        self.nodes.asked.notify_one();
     }
 
     /// Delivers a broadcast that has come without an envelope. If that fails, logs the error.

@@ -11,6 +11,7 @@ use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::PayloadRef;
 
 use super::adapter::{Adapter, AdapterError};
+use super::bridge::Bridge;
 use super::bundle::{self, BatchMessage};
 use super::delivered::DeliveredCalls;
 use super::health::Health;
@@ -31,6 +32,8 @@ pub(crate) struct Cluster {
     handlers: Arc<SubsystemHandlers>,
     nodes: Arc<Nodes>,
     delivered: Arc<DeliveredCalls>,
+    /// Set by an adapter that talks to Phoenix nodes, when it starts.
+    bridge: Arc<OnceLock<Box<dyn Bridge>>>,
     leases: OnceLock<Option<Arc<dyn Leases>>>,
     pub(super) health: Mutex<Vec<Weak<dyn Health>>>,
 }
@@ -41,8 +44,16 @@ impl Cluster {
         let handlers = Arc::<SubsystemHandlers>::default();
         let receiver = nodes.clone();
         handlers.register(Subsystem::Nodes, Box::new(move |envelope| receiver.handle_envelope(&envelope)));
-        let delivered = Arc::default();
-        Self { adapter, local, handlers, nodes, delivered, leases: OnceLock::new(), health: Mutex::default() }
+        Self {
+            adapter,
+            local,
+            handlers,
+            nodes,
+            delivered: Arc::default(),
+            bridge: Arc::default(),
+            leases: OnceLock::new(),
+            health: Mutex::default(),
+        }
     }
 
     pub(crate) fn nodes(&self) -> &Arc<Nodes> {
@@ -55,6 +66,11 @@ impl Cluster {
 
     pub(crate) fn adapter(&self) -> &Arc<dyn Adapter> {
         &self.adapter
+    }
+
+    /// The bridge to Phoenix nodes, if the adapter has started and has one.
+    pub(crate) fn bridge(&self) -> Option<&dyn Bridge> {
+        self.bridge.get().map(Box::as_ref)
     }
 
     /// Creates the keeper of a lease, without which the node is not ready; `None` if the adapter has no leases. Call
@@ -89,6 +105,7 @@ impl Cluster {
             handlers: self.handlers.clone(),
             nodes: self.nodes.clone(),
             delivered: self.delivered.clone(),
+            bridge: Arc::downgrade(&self.bridge),
             node: self.adapter.node_name().into(),
             max_bytes: self.adapter.max_envelope_bytes(),
         })
@@ -176,7 +193,7 @@ impl Cluster {
     /// Gives a broadcast to the [bridge](super::bridge) to Phoenix nodes, if there is one. If the bridge drops the broadcast, counts
     /// that in the metrics.
     pub(crate) fn forward(&self, topic: &str, event: &str, payload: PayloadRef<'_>) -> Result<(), AdapterError> {
-        let Some(bridge) = self.adapter.bridge() else { return Ok(()) };
+        let Some(bridge) = self.bridge() else { return Ok(()) };
         let forwarded = bridge.forward(topic, event, payload);
         if !matches!(forwarded, Ok(true)) {
             self.local.context.telemetry.shared_tally().phoenix_dropped.increment();

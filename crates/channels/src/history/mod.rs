@@ -64,7 +64,6 @@ pub(crate) use revocations::{Revocation, RevocationBroadcast, RevocationKey, Tok
 pub use shared_log::broker::{LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry};
 pub(crate) use shared_log::checkpoints::LogShare;
 pub(crate) use shared_log::entry::LogMessage;
-pub use shared_log::entry::log_entry;
 #[cfg(feature = "__fuzzing")]
 pub(crate) use shared_log::fuzzed_node::read_control_messages;
 pub(crate) use shared_log::node::{

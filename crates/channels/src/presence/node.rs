@@ -89,7 +89,7 @@ impl PresenceService {
         }
         // Start to receive before the shards' tasks start. Otherwise the answers to their first requests could be lost.
         self.receive(cluster, inboxes);
-        if let Some(bridge) = cluster.adapter().bridge() {
+        if let Some(bridge) = cluster.bridge() {
             self.start_sharing(bridge);
         }
         for node in nodes {

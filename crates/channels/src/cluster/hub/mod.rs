@@ -38,8 +38,6 @@ pub struct Hub {
     owners: Arc<Mutex<HubOwners>>,
 }
 
-wingbeat_base::unwind_safe!(Hub, HubNode);
-
 #[derive(Default)]
 struct HubInbounds(BTreeMap<String, Inbound>);
 

@@ -17,6 +17,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use serde_json::value::RawValue;
 use wingbeat_phoenix::PayloadRef;
 
+use super::broker::LogEntry;
 use crate::delivery::Author;
 use crate::envelope::Envelope;
 use crate::history::marks::{NO_MARK, to_mark};
@@ -118,22 +119,26 @@ impl EntryContent {
     }
 }
 
-/// Encodes a log entry for messages that were sent through the broker itself, such as broadcasts from SQL.
-///
-/// Each message is its topic, its event and its JSON. All nodes must pass the same `random` number and time. A
-/// malformed message becomes a gap, so it does not hold up the other messages.
-#[must_use]
-pub fn log_entry(random: u64, sent_at: SystemTime, messages: &[[&[u8]; 3]]) -> Bytes {
-    let message = |&[topic, event, json]: &[&[u8]; 3]| {
-        let topic = String::from_utf8_lossy(topic);
-        let event = String::from_utf8_lossy(event);
-        // Malformed JSON becomes `null`. The node that decodes the envelope refuses and logs every payload that is no
-        // object.
-        let payload = PayloadRef::Json(serde_json::from_slice(json).unwrap_or(RawValue::NULL));
-        let envelope = Envelope::encode("", &topic, &event, payload, usize::MAX);
-        envelope.map_or_else(|_| LogMessage::loss_report(), |envelope| LogMessage { author: None, sent_at, envelope })
-    };
-    EntryContent { mark: to_mark(random), messages: messages.iter().map(message).collect() }.encode()
+impl LogEntry {
+    /// Encodes an entry with broadcasts that [the broker itself](crate::Adapter::has_messages_in_log) has added to the
+    /// log, such as broadcasts from SQL.
+    ///
+    /// Each message is its topic, its event and its JSON. All nodes must pass the same `random` number and time for
+    /// one entry. A malformed message becomes a gap, so it does not hold up the other messages.
+    #[must_use]
+    pub fn encode_broadcasts(random: u64, sent_at: SystemTime, messages: &[[&[u8]; 3]]) -> Bytes {
+        let message = |&[topic, event, json]: &[&[u8]; 3]| {
+            let topic = String::from_utf8_lossy(topic);
+            let event = String::from_utf8_lossy(event);
+            // Malformed JSON becomes `null`. The node that decodes the envelope refuses and logs every payload that is no
+            // object.
+            let payload = PayloadRef::Json(serde_json::from_slice(json).unwrap_or(RawValue::NULL));
+            let envelope = Envelope::encode("", &topic, &event, payload, usize::MAX);
+            envelope
+                .map_or_else(|_| LogMessage::loss_report(), |envelope| LogMessage { author: None, sent_at, envelope })
+        };
+        EntryContent { mark: to_mark(random), messages: messages.iter().map(message).collect() }.encode()
+    }
 }
 
 #[cfg(test)]

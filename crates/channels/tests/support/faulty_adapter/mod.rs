@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
-use wingbeat_channels::hooks::Bridge;
 use wingbeat_channels::pubsub::{Adapter, AdapterError, BoxFuture, Inbound, Leases, LogLimits, SharedLog};
 
 #[allow(unused_imports, reason = "each test program uses its own part")]
@@ -202,9 +201,5 @@ impl Adapter for FaultyAdapter {
 
     fn has_messages_in_log(&self) -> bool {
         !self.faults().hides_messages_in_log && self.0.inner.has_messages_in_log()
-    }
-
-    fn bridge(&self) -> Option<&dyn Bridge> {
-        self.0.inner.bridge()
     }
 }
