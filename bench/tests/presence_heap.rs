@@ -5,6 +5,7 @@ mod stillness;
 
 use std::io::Write;
 use std::net::{SocketAddr, TcpStream};
+use std::time::Duration;
 
 use wingbeat_bench::heap::CountingAllocator;
 use wingbeat_bench::load::frame::{Opcode, client_frame, read_server_frame};
@@ -19,6 +20,8 @@ use crate::stillness::{Clock, heap_bytes};
 
 /// The members of the topic.
 const MEMBERS: usize = 1500;
+/// How long presence collects its changes.
+const WINDOW: Duration = Duration::from_millis(50);
 /// The largest heap memory of a presence with a key of ten bytes and a meta with one short member: the channel's state,
 /// the key, the meta with its ref, and the entry in the topic.
 const MAX_BYTES_EACH: isize = 330;
@@ -81,14 +84,14 @@ fn a_presence_takes_no_more_than_it_should() {
     // The members do not receive presence messages: output for 1,500 clients that do not read would count as heap
     // memory.
     let endpoint = Endpoint::new(Config::new().with_listen(listen).with_threads(1))
-        .with_presence("room:*", PresenceOptions::new().with_dispatcher(|_| {}))
+        .with_presence("room:*", PresenceOptions::new().with_window(WINDOW).with_dispatcher(|_| {}))
         .socket::<User>("/socket");
     let handle = endpoint.handle();
     let running = endpoint.start(not_found()).expect("the server starts");
     let (address, clock) = (running.local_addr(), Clock::pause(running.workers()));
     // Presence keeps its changes in memory until it has published them, so the heap is read only after that.
     let settled_heap_bytes = || {
-        clock.advance(2 * PresenceOptions::new().window);
+        clock.advance(2 * WINDOW);
         heap_bytes(&clock)
     };
     let mut streams = Target { address, pid: None }.open(PATH, MEMBERS).expect("connections open");

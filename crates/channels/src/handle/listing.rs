@@ -27,8 +27,8 @@ impl EndpointHandle {
         self.pubsub().topics().await
     }
 
-    /// As [`list`](Self::list), for all nodes that answer within 2 s. With an adapter, this takes at least 300 ms.
-    /// Each node reports only its 10,000 topics with the most members.
+    /// As [`list`](Self::list), for all nodes that answer within 2 s. Each node reports only its 10,000 topics with
+    /// the most members.
     pub async fn list_all_nodes(&self) -> Vec<TopicCount> {
         self.pubsub().topics_everywhere().await
     }
