@@ -14,9 +14,9 @@ use super::bundle;
 use super::delivered::DeliveredCalls;
 use super::nodes::Nodes;
 use super::subsystem::{Subsystem, SubsystemHandlers};
-use crate::delivery::Broadcast;
+use crate::delivery::{Broadcast, Removal};
 use crate::envelope::{Envelope, EnvelopeError};
-use crate::worker::{LocalDelivery, Removal, post};
+use crate::worker::{LocalDelivery, post};
 
 /// Receives the envelopes of other nodes from an adapter. Clones are cheap.
 #[derive(Clone)]
@@ -68,7 +68,7 @@ impl Inbound {
         for envelope in envelopes {
             delivered = delivered.and(self.receive(envelope.as_ref(), &mut broadcasts).map_err(warn));
         }
-        delivered.and(self.local.deliver_all(broadcasts).map_err(warn))
+        delivered.and(self.local.fan_out_all(broadcasts).map_err(warn))
     }
 
     /// Whether a worker is so far behind that it would reject a broadcast now. An adapter can then pause briefly before
@@ -88,7 +88,7 @@ impl Inbound {
 
     /// Delivers a broadcast that has come without an envelope. If that fails, logs the error.
     pub(crate) fn deliver_unwrapped(&self, topic: &str, event: &str, payload: Payload) {
-        let _ = self.local.deliver(&self.local.broadcast(Topic::from(topic), event, payload, None)).map_err(warn);
+        let _ = self.local.handle_local_message(Topic::from(topic), event, payload, None).map_err(warn);
     }
 
     /// Decodes an envelope of another node. Adds ordinary broadcasts to `broadcasts`, and handles removals and messages
@@ -105,6 +105,7 @@ impl Inbound {
             if !self.delivered.admit(id) {
                 return Ok(());
             }
+            // A bundle has no removal: the only batches with logouts are revocations, which go through the shared log.
             for message in messages {
                 let payload = Payload::Json(message.payload);
                 broadcasts.push(self.broadcast(&envelope, message.topic, &message.event, payload));
@@ -112,7 +113,7 @@ impl Inbound {
             return Ok(());
         }
         if let Some(subsystem) = Subsystem::of(envelope.event()) {
-            self.handlers.deliver(subsystem, envelope);
+            self.handlers.dispatch(subsystem, envelope);
             return Ok(());
         }
         let payload: Payload = envelope.payload().clone();
@@ -120,9 +121,9 @@ impl Inbound {
         if let Some(removal) = Removal::of(&topic, envelope.event(), &payload) {
             // Deliver the earlier broadcasts first, in an event of their own. They cannot share an event with the
             // removal, because a full inbox refuses broadcasts but accepts removals.
-            let earlier = self.local.deliver_all(std::mem::take(broadcasts));
+            let earlier = self.local.fan_out_all(std::mem::take(broadcasts));
             if self.nodes.catch_up.handle_removal(envelope.origin(), &removal) {
-                self.local.deliver(&self.local.broadcast(topic, envelope.event(), payload, None))?;
+                self.local.remove(&removal, payload, None)?;
             }
             return Ok(earlier?);
         }
@@ -134,7 +135,7 @@ impl Inbound {
     /// the message, records a gap.
     fn broadcast(&self, envelope: &Envelope, topic: Topic, event: &str, payload: Payload) -> Broadcast {
         self.nodes.handle_broadcast(envelope.origin(), &topic, event);
-        self.local.broadcast(topic, event, payload, None)
+        self.local.new_broadcast(topic, event, payload, None)
     }
 }
 

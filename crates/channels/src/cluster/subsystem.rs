@@ -53,7 +53,7 @@ impl SubsystemHandlers {
     }
 
     /// Drops the envelope if this node does not run `subsystem`, or has not started it yet.
-    pub(super) fn deliver(&self, subsystem: Subsystem, envelope: Envelope) {
+    pub(super) fn dispatch(&self, subsystem: Subsystem, envelope: Envelope) {
         if let Some(handler) = self.0[subsystem as usize].get() {
             handler(envelope);
         }

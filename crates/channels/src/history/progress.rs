@@ -82,7 +82,7 @@ impl WorkerProgress {
     /// Delivers the queue of the worker with this index. Items after `last` stay there. Returns whether the worker
     /// must begin to [send gaps](Self::send_gaps).
     #[must_use]
-    pub(crate) fn deliver(&self, feed: &Feed, worker: usize, last: Serial, members: &mut impl MemberSink) -> bool {
+    pub(crate) fn send_queued(&self, feed: &Feed, worker: usize, last: Serial, members: &mut impl MemberSink) -> bool {
         let mut must_begin = false;
         for (_, item) in feed.take_items(worker, last) {
             match item {

@@ -6,7 +6,8 @@
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use wingbeat_phoenix::{PayloadRef, events, from_json};
+use wingbeat_phoenix::hooks::from_json;
+use wingbeat_phoenix::{PayloadRef, events};
 
 use super::marks::{Marks, PositionCheck};
 use super::memory::{HistoryMemory, KeptRecord};

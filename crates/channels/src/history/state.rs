@@ -9,7 +9,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use wingbeat_phoenix::{Topic, TopicPattern, events};
+use wingbeat_phoenix::hooks::TopicPattern;
+use wingbeat_phoenix::{Topic, events};
 
 use super::answer::AnswerReport;
 use super::kept::Kept;

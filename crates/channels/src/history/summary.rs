@@ -5,7 +5,8 @@ use std::fmt;
 use std::time::{Duration, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
-use wingbeat_phoenix::{TopicPattern, events};
+use wingbeat_phoenix::events;
+use wingbeat_phoenix::hooks::TopicPattern;
 
 use super::memory::KeptRecord;
 use super::options::History;

@@ -11,7 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use wingbeat_phoenix::{Topic, TopicPattern};
+use wingbeat_phoenix::Topic;
+use wingbeat_phoenix::hooks::TopicPattern;
 
 use super::Tracker;
 use super::presences::{PresenceDiff, Presences};

@@ -14,7 +14,8 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::value::RawValue;
 use wingbeat_base::random_bytes;
-use wingbeat_phoenix::{IntoPayload, Payload, PayloadError, from_json};
+use wingbeat_phoenix::hooks::from_json;
+use wingbeat_phoenix::{IntoPayload, Payload, PayloadError};
 
 use super::error::TrackError;
 

@@ -10,7 +10,8 @@ use std::time::Duration;
 use parking_lot::RwLock;
 use tokio::sync::Semaphore;
 use wingbeat_base::warn_throttled;
-use wingbeat_phoenix::{Topic, TopicPattern};
+use wingbeat_phoenix::Topic;
+use wingbeat_phoenix::hooks::TopicPattern;
 
 use super::consumer::TrackerRunner;
 use super::presences::Presences;

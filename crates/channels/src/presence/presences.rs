@@ -8,7 +8,8 @@ use std::sync::{Arc, OnceLock};
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
-use wingbeat_phoenix::{Payload, Topic, from_json};
+use wingbeat_phoenix::hooks::from_json;
+use wingbeat_phoenix::{Payload, Topic};
 
 use super::delta::PresenceKey;
 use super::meta::Meta;

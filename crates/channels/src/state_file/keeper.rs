@@ -10,10 +10,10 @@ use wingbeat_base::{error_throttled, random_u64, warn_throttled};
 use super::database::{Changes, Database, DatabaseError};
 use super::server_lock::ServerLock;
 use super::{Exchange, NotStored, POLL_INTERVAL, StateFile, StoredUser, Unwritten};
+use crate::delivery::Removal;
 use crate::history::{Revocation, RevocationKey, now};
 use crate::presence::PresenceKey;
 use crate::pubsub::PubSub;
-use crate::worker::Removal;
 
 /// How long the keeper waits before it repeats a read or a write that has failed. A new revocation does not wait.
 const RETRY_AFTER: Duration = Duration::from_secs(5);

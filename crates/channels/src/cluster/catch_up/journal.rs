@@ -10,7 +10,7 @@ use wingbeat_transport::hooks::{QueueAccount, ServerMemory};
 use super::cut::{BrokerCutoff, MARGIN, MAX_CUT};
 use super::message::{CatchUpMessage, NodeRunId, Offer, RemovalId, RemovalRecord};
 use super::series::{DatedNumber, RemovalSeries, Time};
-use crate::worker::Removal;
+use crate::delivery::Removal;
 
 /// How long removals are kept.
 const KEEP_FOR: Time = MAX_CUT + MARGIN;

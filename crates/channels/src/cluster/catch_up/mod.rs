@@ -39,8 +39,9 @@ use self::series::Time;
 use super::adapter::AdapterError;
 use super::nodes::Announcement;
 use super::outbound::Cluster;
+use crate::delivery::Removal;
 use crate::envelope::{Envelope, TooLarge};
-use crate::worker::{LocalDelivery, Missed, Removal};
+use crate::worker::{LocalDelivery, Missed};
 
 /// The most bytes of removals in one answer to another node. The limit is lower if the adapter's envelopes are small.
 const MAX_ANSWER_BYTES: usize = 128 << 10;
@@ -98,9 +99,8 @@ impl CatchUp {
             return;
         }
         for removal in self.update_journal(|journal, now| journal.handle_message(node, message, now)) {
-            let broadcast = self.local.broadcast(removal.id.clone(), removal.event(), removal.payload(), None);
             // Ignore an error: it means that the workers have ended, or are closing all sockets with an id anyway.
-            let _ = self.local.deliver(&broadcast);
+            let _ = self.local.remove(&removal, removal.payload(), None);
         }
         self.has_messages.notify_one();
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use wingbeat_phoenix::Topic;
 
 use super::message::{AgedNumber, RemovalRecord};
-use crate::worker::Removal;
+use crate::delivery::Removal;
 
 /// The memory of a removal besides its text, roughly.
 const OVERHEAD_BYTES: usize = 128;

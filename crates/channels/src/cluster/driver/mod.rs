@@ -27,14 +27,13 @@ use super::nodes::Nodes;
 use super::outage::{SharedLogCall, SharedLogOutage};
 use super::outbound::Cluster;
 use super::shared_log::SharedLog;
-use crate::delivery::Broadcast;
+use crate::delivery::{Broadcast, Removal};
 use crate::envelope::TooLarge;
 use crate::history::{
     AppendAnswer, AppendStep, ClusterView, FLUSH_PATIENCE, Feed, FlushStep, HistorySummary, LogLimits, LogMessage,
     LogNode, NewEntry, Outbox, Priority, Readiness, now,
 };
 use crate::telemetry::Telemetry;
-use crate::worker::Removal;
 
 /// The time between two warnings that the node has given up appending messages, or has fallen behind the shared log.
 const WARN_EVERY: Duration = Duration::from_secs(10);

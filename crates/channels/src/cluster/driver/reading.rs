@@ -7,8 +7,8 @@ use super::{Destination, SharedLogDriver, WARN_EVERY};
 use crate::cluster::LogEntry;
 use crate::cluster::adapter::AdapterError;
 use crate::cluster::outage::SharedLogCall;
+use crate::delivery::Removal;
 use crate::history::{Loss, ReadAnswer, ReadStep, now};
-use crate::worker::Removal;
 
 impl SharedLogDriver {
     /// Reads the log into the feed, until the adapter is closed.
@@ -37,7 +37,7 @@ impl SharedLogDriver {
                     ReadAnswer::Failed
                 }
             };
-            self.deliver(&answer, destination);
+            self.pass_on_answer(&answer, destination);
         }
     }
 
@@ -51,7 +51,7 @@ impl SharedLogDriver {
     }
 
     /// Passes the broker's answer to the node, and its new messages and revocations to `destination`.
-    fn deliver(&self, answer: &ReadAnswer, destination: &impl Destination) {
+    fn pass_on_answer(&self, answer: &ReadAnswer, destination: &impl Destination) {
         let mut node = self.node.lock();
         let outcome = node.handle_read(answer, self, now(), |broadcast| destination.deliver_to_tasks(broadcast));
         let readiness = node.readiness();

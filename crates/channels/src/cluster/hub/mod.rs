@@ -79,7 +79,7 @@ pub struct HubNode {
 
 impl HubNode {
     /// Delivers an envelope to all nodes for which `is_for` returns `true`.
-    fn deliver(&self, is_for: impl Fn(&str) -> bool, envelope: &[u8]) -> Result<(), AdapterError> {
+    fn send_to_nodes(&self, is_for: impl Fn(&str) -> bool, envelope: &[u8]) -> Result<(), AdapterError> {
         let nodes = self.hub.nodes.read();
         if !self.is_connected.load(Ordering::Relaxed) {
             return Err(AdapterError::Closed);
@@ -108,11 +108,11 @@ impl Adapter for HubNode {
     }
 
     fn broadcast(&self, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.deliver(|name| *name != *self.name, &envelope)
+        self.send_to_nodes(|name| *name != *self.name, &envelope)
     }
 
     fn direct_broadcast(&self, node: &str, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.deliver(|name| name == node, &envelope)
+        self.send_to_nodes(|name| name == node, &envelope)
     }
 
     fn shutdown(&self) {

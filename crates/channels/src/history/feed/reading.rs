@@ -6,7 +6,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use wingbeat_phoenix::{Topic, events};
+use wingbeat_phoenix::Topic;
 
 use super::Feed;
 use crate::delivery::{Broadcast, LogPlace, Position, Stamp};
@@ -152,7 +152,7 @@ impl Feed {
             state.add_control_message(control, &self.patterns, reading);
             self.queue_if_live(&item, timing);
         } else if let Some(broadcast) = self.add_message(state, message, &envelope, position, reading, timing) {
-            if broadcast.event() == events::DISCONNECT
+            if broadcast.logout_in_log().is_some()
                 && let Some(revocations) = state.revocations()
             {
                 revocations.handle_logout(broadcast.topic());
@@ -191,7 +191,7 @@ impl Feed {
         let payload = envelope.payload().clone();
         let history = self.patterns.find_keeping(&topic, event);
         let stamp = Stamp { position, author, sent_at };
-        let broadcast = Broadcast::stamped(self.context.clone(), topic, event, payload, except, stamp);
+        let broadcast = Broadcast::from_log(self.context.clone(), topic, event, payload, except, stamp);
         if let Some(eviction) = state.add(history, &broadcast, age, place, now)
             && let Some(history) = history
         {

@@ -9,7 +9,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
-use wingbeat_phoenix::{Payload, PayloadRef, Topic, TopicPattern, events};
+use wingbeat_phoenix::hooks::TopicPattern;
+use wingbeat_phoenix::{Payload, PayloadRef, Topic, events};
 
 use super::expired::{ExpiredSummary, SUMMARIES};
 use super::revocation::{Revocation, RevocationKey};

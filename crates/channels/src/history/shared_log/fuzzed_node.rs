@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use wingbeat_phoenix::{Topic, TopicPattern};
+use wingbeat_phoenix::Topic;
+use wingbeat_phoenix::hooks::TopicPattern;
 
 use super::broker::{LogBounds, LogCapacity, LogEntry};
 use super::control::ControlMessage;

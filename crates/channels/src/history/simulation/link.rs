@@ -1,8 +1,6 @@
 //! Carries out the steps of a [`LogNode`] on the simulated broker, as `cluster/driver` does on a real one. It decides
 //! nothing, except where the schedule has a [`HistoryFault`].
 
-use wingbeat_phoenix::events;
-
 use super::node::{REVOKE_FOR, SentMessage};
 use super::*;
 use crate::history::revocations::Revocations;
@@ -232,7 +230,7 @@ impl HistoryNode {
     fn answer_read(&mut self, answer: &ReadAnswer, broker: &HistoryBroker, world: &HistoryWorld) {
         self.link.waiting = None;
         let outcome = self.log.handle_read(answer, &self.cluster(broker, world), world.moment(), |broadcast| {
-            if broadcast.event() == events::DISCONNECT {
+            if broadcast.logout_in_log().is_some() {
                 self.logouts.borrow_mut().push(broadcast.topic().clone());
             }
         });

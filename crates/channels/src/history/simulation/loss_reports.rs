@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use wingbeat_phoenix::TopicPattern;
+use wingbeat_phoenix::hooks::TopicPattern;
 use wingbeat_transport::hooks::QueueAccount;
 
 use crate::history::feed::{Feed, FeedSource};

@@ -28,7 +28,8 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 use wingbeat_base::SeededRandom;
-use wingbeat_phoenix::{Payload, Topic, TopicPattern};
+use wingbeat_phoenix::hooks::TopicPattern;
+use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::workers::ConnectionId;
 
 use super::feed::Feed;

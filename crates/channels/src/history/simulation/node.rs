@@ -216,7 +216,7 @@ impl HistoryNode {
             progress.handle_timeout(&self.feed, &mut members, world.now);
             *timer = progress.take_timer();
         } else if let Some(last) = events.drain(..most.min(events.len())).next_back()
-            && progress.deliver(&self.feed, index, last, &mut members)
+            && progress.send_queued(&self.feed, index, last, &mut members)
         {
             // The first share is empty, so that even the only member of a worker waits for its gap.
             *has_gaps = progress.send_gaps(0, &mut members);

@@ -160,7 +160,8 @@ mod tests {
     use std::time::{Duration, SystemTime};
 
     use proptest::prelude::*;
-    use wingbeat_phoenix::{Payload, TopicPattern};
+    use wingbeat_phoenix::Payload;
+    use wingbeat_phoenix::hooks::TopicPattern;
 
     use super::super::writer::CheckpointWriter;
     use super::*;

@@ -124,7 +124,7 @@ fn with_margin(max_age: Duration) -> Duration {
 
 #[cfg(test)]
 mod tests {
-    use wingbeat_phoenix::TopicPattern;
+    use wingbeat_phoenix::hooks::TopicPattern;
 
     use super::*;
     use crate::history::History;

@@ -165,7 +165,7 @@ impl PresenceWorld {
             self.publish_until(now);
             self.now = now;
             match event {
-                PresenceWorldEvent::Deliver { to, from, message } => self.deliver(to, from, &message),
+                PresenceWorldEvent::Deliver { to, from, message } => self.receive_at(to, from, &message),
                 PresenceWorldEvent::Timeout { node, vsn } => self.timeout(node, vsn),
                 PresenceWorldEvent::Operation => {
                     if !self.is_calm {
@@ -191,7 +191,7 @@ impl PresenceWorld {
         self.send(node, output.messages);
     }
 
-    fn deliver(&mut self, to: usize, from: usize, message: &[u8]) {
+    fn receive_at(&mut self, to: usize, from: usize, message: &[u8]) {
         let now = self.now;
         if self.blocked[from][to] {
             return;
