@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rustls::crypto::ring::default_provider;
+use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig, StreamOwned};
@@ -49,7 +49,7 @@ impl Identity {
     /// The configuration of a server that shows this certificate.
     pub fn server_config(&self) -> Arc<ServerConfig> {
         let key = PrivateKeyDer::from_pem_slice(self.key.as_bytes()).expect("a key");
-        let builder = ServerConfig::builder_with_provider(default_provider().into());
+        let builder = ServerConfig::builder_with_provider(crypto_provider().into());
         let builder = builder.with_safe_default_protocol_versions().expect("versions").with_no_client_auth();
         Arc::new(builder.with_single_cert(vec![self.der()], key).expect("a pair"))
     }
@@ -64,7 +64,7 @@ impl Identity {
     pub fn encrypt_offering<S: Read + Write>(&self, stream: S, protocols: &[&str]) -> StreamOwned<ClientConnection, S> {
         let mut roots = RootCertStore::empty();
         roots.add(self.der()).expect("a root");
-        let builder = ClientConfig::builder_with_provider(default_provider().into());
+        let builder = ClientConfig::builder_with_provider(crypto_provider().into());
         let builder = builder.with_safe_default_protocol_versions().expect("versions");
         let mut config = builder.with_root_certificates(roots).with_no_client_auth();
         config.alpn_protocols = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
@@ -72,7 +72,17 @@ impl Identity {
         StreamOwned::new(ClientConnection::new(Arc::new(config), name).expect("a session"), stream)
     }
 
-    fn der(&self) -> CertificateDer<'static> {
+    /// The certificate in DER.
+    #[must_use]
+    pub fn der(&self) -> CertificateDer<'static> {
         CertificateDer::from_pem_slice(self.certificate.as_bytes()).expect("a certificate")
     }
+}
+
+/// The cryptography of the tests' own clients and servers: ring, which every build has, and X25519 as most peers use.
+#[must_use]
+pub fn crypto_provider() -> CryptoProvider {
+    #[allow(deprecated, reason = "rustls deprecates ring, but aws-lc-rs is not in every build")]
+    let provider = ring::default_provider();
+    CryptoProvider { kx_groups: vec![ring::kx_group::X25519, ring::kx_group::SECP256R1], ..provider }
 }

@@ -143,3 +143,20 @@ fn brokers_and_the_inspector_can_be_left_out_of_the_program() {
 fn only_nats_brings_the_test_clock_of_tokio_into_the_program() {
     assert!(!crates_of_program("dev-cert,inspector,postgres,redis").contains("test-util"));
 }
+
+#[test]
+fn plain_cargo_run_compiles_no_aws_lc() {
+    assert!(!built_crates(&[]).contains("aws-lc"));
+}
+
+#[test]
+fn aws_lc_is_the_default_of_each_crate_with_tls_and_can_be_left_out() {
+    // Applications do not name the internal crates, and the chat is there to build quickly.
+    let is_exempt = |name: &str| ["wingbeat-chat", "wingbeat-engine", "wingbeat-tls"].contains(&name);
+    for name in published().map(|package| package.name.as_str()).filter(|name| !is_exempt(name)) {
+        let least = built_crates(&["--package", name, "--no-default-features"]);
+        assert!(!least.contains("aws-lc"), "{name}");
+        let has_tls = least.contains("\nrustls v");
+        assert_eq!(built_crates(&["--package", name]).contains("\naws-lc-sys v"), has_tls, "{name}");
+    }
+}

@@ -53,7 +53,14 @@ impl BrokerTlsArgs {
             nats = nats.with_client_certificate(certificate, key);
         }
         match &self.broker_ca {
-            Some(path) => nats.with_root_certificates(path),
+            Some(path) => {
+                // On such a system, the NATS client accepts a CA file only with an installed provider. The libraries
+                // leave that to the application, and this program is the application.
+                if wingbeat_tls::has_unreadable_roots() {
+                    let _ = (**wingbeat_tls::provider()).clone().install_default();
+                }
+                nats.with_root_certificates(path)
+            }
             None if self.broker_insecure => nats.danger_accept_any_certificate(),
             None => nats,
         }

@@ -55,7 +55,7 @@ impl Certificate {
         for version in ALL_VERSIONS {
             let key = ring::sign::any_supported_type(&key.serialize_der().try_into().unwrap()).unwrap();
             let resolver = SingleCertAndKey::from(CertifiedKey::new(vec![self.der.clone().into()], key));
-            let builder = ServerConfig::builder_with_provider(ring::default_provider().into());
+            let builder = ServerConfig::builder_with_provider(wingbeat_testkit::crypto_provider().into());
             let builder = builder.with_protocol_versions(&[version]).unwrap().with_no_client_auth();
             let outcome = connect(tls, &builder.with_cert_resolver(Arc::new(resolver)).into()).await;
             let outcome = outcome.map_or_else(|error| error.to_string(), |_| "connected".to_owned());

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, ring};
+use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::server::Acceptor;
 use rustls::{CipherSuite, SignatureScheme};
 use tokio::net::TcpListener;
@@ -15,8 +15,8 @@ use wingbeat_transport::listen::TlsConfig;
 
 /// Installs a provider with one cipher suite and one signature scheme.
 fn install() -> &'static Arc<CryptoProvider> {
-    let mut provider = ring::default_provider();
-    provider.cipher_suites = vec![ring::cipher_suite::TLS13_CHACHA20_POLY1305_SHA256];
+    let mut provider = wingbeat_testkit::crypto_provider();
+    provider.cipher_suites = vec![rustls::crypto::ring::cipher_suite::TLS13_CHACHA20_POLY1305_SHA256];
     let WebPkiSupportedAlgorithms { all, mapping } = provider.signature_verification_algorithms;
     provider.signature_verification_algorithms = WebPkiSupportedAlgorithms { all, mapping: &mapping[..1] };
     // Another test may have been first.
@@ -29,14 +29,13 @@ fn a_server_uses_the_installed_provider() {
     let provider = install();
     let identity = Identity::localhost();
     let tls = TlsConfig::from_pem(identity.certificate.as_bytes(), identity.key.as_bytes()).unwrap();
-    assert!(Arc::ptr_eq(tls.server_config(true).crypto_provider(), provider));
+    assert_eq!(tls.server_config(true).crypto_provider().cipher_suites, provider.cipher_suites);
 }
 
 #[test]
 fn an_adapter_uses_the_installed_provider() {
     let provider = install();
-    wingbeat_engine::prepare_tls();
-    assert!(Arc::ptr_eq(BrokerTls::default().config().unwrap().crypto_provider(), provider));
+    assert!(Arc::ptr_eq(BrokerTls::default().config(None).unwrap().crypto_provider(), provider));
 }
 
 #[tokio::test]

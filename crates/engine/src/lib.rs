@@ -56,16 +56,6 @@ pub use urls::parse_urls;
 
 const NO_ROUTING: &str = "this adapter cannot route by topic";
 
-/// Selects ring as the cryptography provider of rustls, unless this process has selected one. Call it before a broker's
-/// client uses TLS: rustls panics if a program contains several providers and has selected none.
-pub fn prepare_tls() {
-    if rustls::crypto::CryptoProvider::get_default().is_none() {
-        // This fails only if another thread has just selected a provider. rustls then uses that provider.
-        #[allow(deprecated, reason = "newer rustls deprecates ring, but the alternative is slower to build")]
-        let _ = rustls::crypto::ring::default_provider().install_default();
-    }
-}
-
 /// How to connect to one kind of broker, and how to send to it.
 ///
 /// The futures run on the link's own thread, in a runtime that ends with the connection. Tasks that they spawn end with

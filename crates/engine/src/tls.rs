@@ -25,20 +25,12 @@ impl BrokerTls {
         self.policy != Policy::System || self.client_certificate.is_some()
     }
 
-    /// Reads the files as they are now.
+    /// Reads the files as they are now. A server that is reached by IP address may also prove the name `listed_by`.
     ///
     /// # Errors
     /// A file cannot be used.
-    pub fn config(&self) -> Result<ClientConfig, Fault> {
-        self.config_for_listed(None)
-    }
-
-    /// As [`config`](Self::config), but a server that is reached by IP address may also prove the name `listed_by`.
-    ///
-    /// # Errors
-    /// A file cannot be used.
-    pub fn config_for_listed(&self, listed_by: Option<DnsName<'static>>) -> Result<ClientConfig, Fault> {
-        let mut config = ClientTls::new(self.policy.load()?).config_for_listed(listed_by)?;
+    pub fn config(&self, listed_by: Option<DnsName<'static>>) -> Result<ClientConfig, Fault> {
+        let mut config = ClientTls { listed_by, ..ClientTls::new(self.policy.load()?) }.config()?;
         if let Some(files) = &self.client_certificate {
             files.add_to(&mut config)?;
         }

@@ -83,8 +83,6 @@ enum ClientFailure {
 impl NatsClient {
     pub(crate) async fn connect(target: ClientSettings) -> Result<Self, ConnectError> {
         let ClientSettings { server, options, subjects, domain, directory, is_announced } = target;
-        // The server may require TLS even if the URL does not.
-        wingbeat_engine::prepare_tls();
         let end = watch::Sender::new(None);
         let refusals = Arc::<RefusedSubscriptions>::default();
         let is_account_hidden = watch::Sender::new(false);

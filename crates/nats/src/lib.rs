@@ -240,9 +240,10 @@ impl Nats {
     pub fn tls_policy(&self) -> Result<String, Fault> {
         Cluster::parse(&self.adapter.settings.cluster)?;
         let Options { servers, files, .. } = &self.adapter.broker;
-        let is_required = Urls::parse(servers, ConnectOptions::new())?.requires_tls || files.tls.is_set();
+        let urls = Urls::parse(servers, ConnectOptions::new())?;
+        let is_required = urls.requires_tls || files.tls.is_set();
         let policy = &files.tls;
-        Ok(match files.apply(ConnectOptions::new()) {
+        Ok(match files.apply(&urls) {
             // The node starts without its files, and reads them at each attempt to connect.
             Err(error) => format!("{policy}; the node cannot connect yet: {error}"),
             Ok(_) if is_required => policy.to_string(),

@@ -1,9 +1,15 @@
 //! The files with which a node logs in to NATS: credentials, certificate authorities, and a client certificate.
 
 use async_nats::ConnectOptions;
+use async_nats::rustls::crypto::CryptoProvider;
 use wingbeat_engine::Fault;
 use wingbeat_engine::hooks::BrokerTls;
 use wingbeat_tls::{Policy, has_unreadable_roots};
+
+use crate::urls::Urls;
+
+const UNREADABLE_ROOTS: &str = "the NATS client cannot read one of the system's certificate files: point SSL_CERT_FILE \
+                                at a readable file, or install a default rustls CryptoProvider";
 
 /// The paths that the application has set.
 #[derive(Clone, Default)]
@@ -14,8 +20,9 @@ pub(crate) struct LoginFiles {
 }
 
 impl LoginFiles {
-    /// Reads the files as they are now, and adds them to `options`.
-    pub(crate) fn apply(&self, mut options: ConnectOptions) -> Result<ConnectOptions, Fault> {
+    /// Reads the files as they are now, and adds them to the options of `urls`.
+    pub(crate) fn apply(&self, urls: &Urls) -> Result<ConnectOptions, Fault> {
+        let mut options = urls.options.clone();
         #[cfg(feature = "credentials")]
         if let Some(path) = &self.credentials {
             // The NATS client expects a line end after the last line.
@@ -23,16 +30,20 @@ impl LoginFiles {
             let unreadable = |error| format!("cannot read the credentials file {}: {error}", path.display());
             options = options.credentials(&credentials).map_err(unreadable)?;
         }
-        // A configuration would make the NATS client require TLS. Without one, it trusts the system's authorities.
-        if !self.tls.is_set() {
-            return Ok(options);
+        // A server may require TLS even if the URL does not, so the NATS client always gets a configuration.
+        let config = self.tls.config(None)?;
+        if !urls.requires_tls && !self.tls.is_set() {
+            options = options.tls_optional();
         }
-        let config = self.tls.config()?;
         // Beside a configuration, the NATS client loads the system's authorities, and fails if one cannot be read. On
         // such a system it gets the paths instead, and accepts only strict PEM and the certificates of the web.
         if let Policy::Private(path) = &self.tls.policy
             && has_unreadable_roots()
         {
+            // The NATS client then builds its own configuration, for which rustls would install a provider or panic.
+            if CryptoProvider::get_default().is_none() {
+                return Err(UNREADABLE_ROOTS.into());
+            }
             if let Some(files) = &self.tls.client_certificate {
                 let [chain, key] = files.paths();
                 options = options.add_client_certificate(chain.into(), key.into());

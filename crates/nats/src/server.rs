@@ -68,7 +68,7 @@ pub(crate) struct BrokerConnection {
 impl BrokerEngine {
     /// Connects to one of the servers, and subscribes to the messages for this node and for all nodes.
     pub(crate) async fn open(&self, session: Session) -> Result<BrokerConnection, ConnectError> {
-        let options = self.files.apply(self.urls.options.clone()).map_err(ConnectError::Refused)?;
+        let options = self.files.apply(&self.urls).map_err(ConnectError::Refused)?;
         let is_announced = watch::Sender::new(false);
         let target = |server: &NatsServer, purpose: &str| ClientSettings {
             server: server.clone(),

@@ -196,14 +196,14 @@ async fn dates_and_the_limits_of_an_issuer_hold_for_all_certificates() {
 /// PostgreSQL does not start with a wrong key, so this test plays the server until the handshake ends.
 #[tokio::test]
 async fn a_server_must_have_the_key_of_its_certificate() {
-    wingbeat_engine::prepare_tls();
     let root = Identity::new("root", None, authority);
     for identity in [Identity::new("db.test", Some(&root), named), Identity::version_1("db.test", &root, plain)] {
         for (version, is_own) in rustls::ALL_VERSIONS.iter().flat_map(|&it| [(it, true), (it, false)]) {
             let key = if is_own { &identity.key } else { &root.key }.serialize_der().try_into().unwrap();
             let key = rustls::crypto::ring::sign::any_supported_type(&key).unwrap();
             let resolver = SingleCertAndKey::from(CertifiedKey::new(vec![identity.der.clone().into()], key));
-            let config = rustls::ServerConfig::builder_with_protocol_versions(&[version]).with_no_client_auth();
+            let config = rustls::ServerConfig::builder_with_provider(wingbeat_tls::provider().clone());
+            let config = config.with_protocol_versions(&[version]).unwrap().with_no_client_auth();
             let config = Arc::new(config.with_cert_resolver(Arc::new(resolver)));
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();
             let url = format!("postgres://u@{}?sslmode=require", listener.local_addr().unwrap());

@@ -50,7 +50,7 @@ impl ServerAddress {
             settings.policy = Policy::Unverified;
         }
         // By default, a Cluster or a Sentinel lists its servers by IP address, which hosted certificates rarely name.
-        let config = settings.config_for_listed(DnsName::try_from(host.clone()).ok())?;
+        let config = settings.config(DnsName::try_from(host.clone()).ok())?;
         Ok(Self { info, tls: Some(Arc::new(ServerTls { settings, config })) })
     }
 

@@ -1,18 +1,14 @@
-//! The trust rules for all of Wingbeat's outgoing TLS connections. This crate is internal, and its API may change in
-//! any release.
-//!
-//! The user chooses a [`Policy`] for each destination. Loading the policy's file produces a [`Trust`], from which
-//! [`ClientTls`] builds the rustls configuration. [`explain`] describes why a handshake failed.
+//! The cryptography of all of Wingbeat's TLS connections, and the trust rules for the outgoing ones. This crate is
+//! internal, and its API may change in any release.
 
-mod config;
-mod failure;
-mod pem_file;
-mod policy;
-mod system;
-mod verifier;
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
-pub use config::{ClientTls, Identity, Trust};
-pub use failure::{cause, explain};
-pub use pem_file::{PemFile, certificates, private_key};
-pub use policy::Policy;
-pub use system::has_unreadable_roots;
+#[cfg(feature = "outgoing")]
+mod outgoing;
+mod provider;
+mod server;
+
+#[cfg(feature = "outgoing")]
+pub use outgoing::*;
+pub use provider::{provider, ticketer};
+pub use server::server_config;

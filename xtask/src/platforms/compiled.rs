@@ -31,8 +31,13 @@ const TARGETS: &[(&str, &[&str], &[&str])] = &[
 ];
 
 /// Packages whose build scripts need a C compiler for the target. The check links nothing, so these build scripts are
-/// skipped.
-const WRITTEN_IN_C: &[&str] = &["ring", "libmimalloc-sys"];
+/// skipped. Each package gets these settings instead of its script's output.
+const WRITTEN_IN_C: &[(&str, &[&str])] = &[
+    // The first selects the bindings, and the build script of aws-lc-rs requires the second.
+    ("aws-lc-sys", &["rustc-cfg=['universal']", "include=''"]),
+    ("libmimalloc-sys", &["rustc-link-lib=[]"]),
+    ("ring", &["rustc-link-lib=[]"]),
+];
 
 /// Runs clippy for all [`TARGETS`].
 pub(crate) fn targets(workspace: &Workspace) -> Result<Tally, Failure> {
@@ -47,8 +52,13 @@ pub(crate) fn transport_for_windows(workspace: &Workspace) -> Result<Tally, Fail
 /// Runs clippy for each target, with all features. Each target counts as one test.
 fn lint(workspace: &Workspace, targets: &[(&str, &[&str], &[&str])]) -> Result<Tally, Failure> {
     let metadata = MetadataCommand::new().current_dir(&workspace.root).exec()?;
-    let in_c = metadata.packages.iter().filter(|package| WRITTEN_IN_C.contains(&package.name.as_str()));
-    let libraries: Vec<_> = in_c.filter_map(|package| package.links.as_ref()).collect();
+    let mut overrides = Vec::new();
+    for (name, settings) in WRITTEN_IN_C {
+        let packages = metadata.packages.iter().filter(|package| package.name.as_str() == *name);
+        for library in packages.filter_map(|package| package.links.as_ref()) {
+            overrides.extend(settings.iter().map(|setting| format!("{library}.{setting}")));
+        }
+    }
     let (mut tally, mut failures) = (Tally::default(), Vec::new());
     for &(target, usual, thorough) in targets {
         let packages = if workspace.is_thorough { thorough } else { usual };
@@ -64,7 +74,7 @@ fn lint(workspace: &Workspace, targets: &[(&str, &[&str], &[&str])]) -> Result<T
         clippy.args(packages);
         // Cargo skips a package's build script if the configuration has a setting for the library that the package
         // links.
-        clippy.args(libraries.iter().map(|library| format!("--config=target.{target}.{library}.rustc-link-lib=[]")));
+        clippy.args(overrides.iter().map(|setting| format!("--config=target.{target}.{setting}")));
         // The build script of SQLite must run, because it writes the bindings. With this variable it compiles no C.
         clippy.env("LIBSQLITE3_SYS_USE_PKG_CONFIG", "1");
         match workspace.run(clippy.args(["--", "-D", "warnings"])) {

@@ -7,7 +7,7 @@ use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
 const TARGET: &str = "aarch64-unknown-linux-gnu";
-const PACKAGES: &[&str] = &["wingbeat-websocket", "wingbeat-phoenix", "wingbeat-transport"];
+const PACKAGES: &[&str] = &["wingbeat-websocket", "wingbeat-phoenix", "wingbeat-tls", "wingbeat-transport"];
 
 const EXCEPTIONS: &[Exception] = &[
     ("as_bsd::", "a program under qemu cannot start another one for aarch64"),

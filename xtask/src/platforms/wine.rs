@@ -14,7 +14,8 @@ use crate::workspace::{Failure, Workspace};
 
 const TARGET: &str = "x86_64-pc-windows-gnu";
 const COMPILER: &str = "x86_64-w64-mingw32-gcc";
-const PACKAGES: &[&str] = &["wingbeat-transport", "wingbeat-channels", "wingbeat-client", "wingbeat-channels-client"];
+const PACKAGES: &[&str] =
+    &["wingbeat-tls", "wingbeat-transport", "wingbeat-channels", "wingbeat-client", "wingbeat-channels-client"];
 
 const NO_RESET: &str = "wine 8 reports a reset connection as one that was closed";
 const EXCEPTIONS: &[Exception] = &[

@@ -108,7 +108,7 @@ fn client_config() -> io::Result<ClientConfig> {
     let provider = CryptoProvider {
         cipher_suites: vec![ring::cipher_suite::TLS13_AES_128_GCM_SHA256],
         kx_groups: vec![ring::kx_group::X25519],
-        ..ring::default_provider()
+        ..wingbeat_testkit::crypto_provider()
     };
     let builder = ClientConfig::builder_with_provider(Arc::new(provider));
     let builder = builder.with_protocol_versions(&[&rustls::version::TLS13]).map_err(Error::other)?;

@@ -57,7 +57,7 @@ impl Authority {
 
 impl Identity {
     pub(crate) fn config(&self) -> Arc<ServerConfig> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(wingbeat_testkit::crypto_provider());
         let builder = ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions();
         let builder = match &self.clients {
             None => builder.unwrap().with_no_client_auth(),

@@ -238,7 +238,6 @@ async fn a_root_certificate_must_be_valid_now() {
 
     use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, date_time_ymd};
 
-    wingbeat_engine::prepare_tls();
     let (root_key, key) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
     let root = |from, to| {
         let mut params = CertificateParams::default();
@@ -249,8 +248,7 @@ async fn a_root_certificate_must_be_valid_now() {
     };
     let (expired, current, early) = (root(1990, 2000), root(2000, 4000), root(4000, 4001));
     let certificate = CertificateParams::default().signed_by(&key, &Issuer::from_params(&current, &root_key)).unwrap();
-    let config = rustls::ServerConfig::builder().with_no_client_auth();
-    let config = config.with_single_cert(vec![certificate.der().clone()], key.serialize_der().try_into().unwrap());
+    let config = wingbeat_tls::server_config(vec![certificate.der().clone()], key.serialize_der().try_into().unwrap());
     let config = std::sync::Arc::new(config.unwrap());
     let folder = wingbeat_testkit::Folder::new("roots");
     for (roots, is_trusted) in [(&[&expired][..], false), (&[&early], false), (&[&expired, &current], true)] {

@@ -3,8 +3,8 @@
 use rustls::SupportedProtocolVersion;
 use rustls::version::{TLS12, TLS13};
 use tokio_postgres_rustls::MakeRustlsConnect;
+use wingbeat_engine::Fault;
 use wingbeat_engine::hooks::IdentityFiles;
-use wingbeat_engine::{Fault, prepare_tls};
 use wingbeat_tls::{ClientTls, PemFile, Policy, Trust};
 
 use super::settings::{ConnectionSettings, DatabaseHost, Roots, TlsMode, TlsSettings};
@@ -14,7 +14,6 @@ static VERSIONS: [&SupportedProtocolVersion; 2] = [&TLS12, &TLS13];
 
 /// Builds the connector. It reads no file if no host uses TLS.
 pub(super) fn connector(settings: &ConnectionSettings) -> Result<MakeRustlsConnect, Fault> {
-    prepare_tls();
     let tls = &settings.tls;
     let policy = if is_used(settings) { Some(policy(tls)?) } else { None };
     let trust = match policy {

@@ -9,11 +9,10 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use parking_lot::RwLock;
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::ServerConfig;
 use rustls::pki_types::pem::{Error as PemError, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::ProducesTickets;
-use rustls::{ServerConfig, SupportedProtocolVersion};
 use validity::Validity;
 use wingbeat_base::pem;
 
@@ -22,9 +21,10 @@ use wingbeat_base::pem;
 /// Supports TLS 1.2 and 1.3, with rustls. An idle connection takes 3.8 KB with TLS. The server buffers at most 80 KiB
 /// of input and 33 KiB of output for it.
 ///
-/// The server uses the [crypto provider](CryptoProvider::install_default) that the process has installed when the
-/// certificate is loaded, or else ring. Clients resume sessions with tickets, which take no memory on the server. A
-/// provider cannot make tickets, so ring always encrypts them; [`from_rustls`](Self::from_rustls) lets you choose.
+/// The server uses the [crypto provider](rustls::crypto::CryptoProvider::install_default) that the process has
+/// installed when the certificate is loaded. Without one, it uses aws-lc-rs, or ring if the `aws-lc-rs` feature is off.
+/// Clients resume sessions with tickets, which take no memory on the server. An installed provider cannot make tickets,
+/// so aws-lc-rs or ring always encrypts them; [`from_rustls`](Self::from_rustls) lets you choose.
 #[derive(Clone)]
 pub struct TlsConfig {
     inner: Arc<SharedTls>,
@@ -50,8 +50,6 @@ struct LoadedTls {
     /// The number of certificates in the chain. 0 if the application has supplied its own rustls configuration.
     chain_length: usize,
 }
-
-const VERSIONS: &[&SupportedProtocolVersion] = &[&rustls::version::TLS13, &rustls::version::TLS12];
 
 impl TlsConfig {
     /// Reads two PEM files: the certificate chain, which begins with the server's own certificate, and the private key
@@ -156,7 +154,7 @@ impl TlsConfig {
 }
 
 fn tickets() -> Result<Arc<dyn ProducesTickets>, TlsError> {
-    ring::Ticketer::new().map_err(TlsError::Unusable)
+    wingbeat_tls::ticketer().map_err(TlsError::Unusable)
 }
 
 impl PemFiles {
@@ -182,11 +180,7 @@ impl LoadedTls {
         let key = parse_key(key.place, key.text)?;
         let validity = chain.first().and_then(|own| Validity::of(own));
         let chain_length = chain.len();
-        #[allow(deprecated, reason = "newer rustls deprecates ring, but the alternative is slower to build")]
-        let provider = CryptoProvider::get_default().cloned().unwrap_or_else(|| Arc::new(ring::default_provider()));
-        let builder = ServerConfig::builder_with_provider(provider);
-        let builder = builder.with_protocol_versions(VERSIONS).map_err(TlsError::Unusable)?;
-        let mut config = builder.with_no_client_auth().with_single_cert(chain, key).map_err(TlsError::Unusable)?;
+        let mut config = wingbeat_tls::server_config(chain, key).map_err(TlsError::Unusable)?;
         config.ticketer = tickets;
         Ok(Self { validity, chain_length, ..Self::new(config) })
     }

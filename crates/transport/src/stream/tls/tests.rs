@@ -19,7 +19,7 @@ fn configs() -> (Arc<ServerConfig>, Arc<ClientConfig>) {
     let own = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
     let mut roots = RootCertStore::empty();
     roots.add(own.cert.der().clone()).expect("a root");
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(wingbeat_testkit::crypto_provider());
     let server = ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions();
     let key = PrivateKeyDer::try_from(own.signing_key.serialize_der()).expect("a key");
     let server = server.expect("versions").with_no_client_auth().with_single_cert(vec![own.cert.der().clone()], key);

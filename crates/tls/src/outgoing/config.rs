@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rustls::client::danger::ServerCertVerifier;
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, DnsName, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, Error, InconsistentKeys, RootCertStore, SupportedProtocolVersion};
@@ -12,9 +12,9 @@ use x509_cert::Certificate;
 use x509_cert::der::Decode as _;
 use x509_cert::spki::SubjectPublicKeyInfoOwned;
 
-use crate::pem_file::PemFile;
-use crate::system;
-use crate::verifier::{CertificateVerifier, TrustedRoots};
+use super::pem_file::PemFile;
+use super::system;
+use super::verifier::{CertificateVerifier, TrustedRoots};
 
 /// Which certificates a server may show.
 #[derive(Clone)]
@@ -104,17 +104,16 @@ pub struct ClientTls {
     pub checks_roots: bool,
     /// Default: TLS 1.2 and 1.3.
     pub versions: &'static [&'static SupportedProtocolVersion],
-    /// Default: the provider that the process has selected, or else ring.
-    pub provider: Arc<CryptoProvider>,
+    /// A name that the server may prove instead of its IP address, because the host of that name has listed the server.
+    /// [`Trust::Platform`] ignores it.
+    pub listed_by: Option<DnsName<'static>>,
 }
 
 impl ClientTls {
     /// Creates the default settings.
     #[must_use]
     pub fn new(trust: Trust) -> Self {
-        #[allow(deprecated, reason = "newer rustls deprecates ring, but the alternative is slower to build")]
-        let provider = CryptoProvider::get_default().cloned().unwrap_or_else(|| Arc::new(ring::default_provider()));
-        Self { trust, checks_name: true, checks_roots: false, versions: rustls::DEFAULT_VERSIONS, provider }
+        Self { trust, checks_name: true, checks_roots: false, versions: rustls::DEFAULT_VERSIONS, listed_by: None }
     }
 
     /// Builds the configuration, without a client certificate.
@@ -122,33 +121,25 @@ impl ClientTls {
     /// # Errors
     /// The system's verifier cannot be loaded, or the provider has none of the versions.
     pub fn config(&self) -> Result<ClientConfig, Error> {
-        self.config_for_listed(None)
+        let provider = crate::provider();
+        let verifier = self.verifier(provider)?;
+        let builder = ClientConfig::builder_with_provider(provider.clone()).with_protocol_versions(self.versions)?;
+        Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())
     }
 
-    /// As [`config`](Self::config), but a server may prove the name `listed_by` instead of its IP address, because the
-    /// host of that name has listed it. [`Trust::Platform`] does not allow this.
-    ///
-    /// # Errors
-    /// As [`config`](Self::config).
-    pub fn config_for_listed(&self, listed_by: Option<DnsName<'static>>) -> Result<ClientConfig, Error> {
-        let builder =
-            ClientConfig::builder_with_provider(self.provider.clone()).with_protocol_versions(self.versions)?;
-        Ok(builder.dangerous().with_custom_certificate_verifier(self.verifier(listed_by)?).with_no_client_auth())
-    }
-
-    fn verifier(&self, listed_by: Option<DnsName<'static>>) -> Result<Arc<dyn ServerCertVerifier>, Error> {
+    fn verifier(&self, provider: &Arc<CryptoProvider>) -> Result<Arc<dyn ServerCertVerifier>, Error> {
         let trust = match &self.trust {
-            Trust::Platform => return system::verifier(&self.provider),
-            Trust::System => Some(TrustedRoots::public(system::roots())),
+            Trust::Platform => return system::verifier(provider),
+            Trust::System => Some(TrustedRoots::public()),
             Trust::Private(file) => Some(TrustedRoots::private(file.to_vec(), self.checks_roots)),
             Trust::Any => None,
         };
         Ok(Arc::new(CertificateVerifier {
             trust,
             checks_name: self.checks_name,
-            listed_by: listed_by.map(Into::into),
+            listed_by: self.listed_by.clone().map(Into::into),
             checks_root_dates: self.checks_roots,
-            algorithms: self.provider.signature_verification_algorithms,
+            algorithms: provider.signature_verification_algorithms,
         }))
     }
 }

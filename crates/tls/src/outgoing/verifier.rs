@@ -7,7 +7,7 @@
 //! - a certificate of X.509 version 1 whose direct issuer is in the file;
 //! - the host in the common name, if the certificate has no alternative names.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::{error, fmt};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -21,6 +21,8 @@ use x509_cert::der::{Decode as _, Encode as _, EncodeValue as _};
 use x509_cert::ext::pkix::{BasicConstraints, NameConstraints, SubjectAltName};
 use x509_cert::spki::AlgorithmIdentifierOwned;
 use x509_cert::{Certificate, TbsCertificate, Version};
+
+use super::system;
 
 #[derive(Debug)]
 pub(crate) struct CertificateVerifier {
@@ -36,7 +38,8 @@ pub(crate) struct CertificateVerifier {
 /// The certificates that the user trusts.
 #[derive(Debug)]
 pub(crate) struct TrustedRoots {
-    authorities: Vec<CertificateDer<'static>>,
+    /// The system's authorities are read at the first handshake, because a connection to NATS may never use TLS.
+    authorities: OnceLock<Vec<CertificateDer<'static>>>,
     /// All certificates in the user's file of roots. Empty if the roots are those of the system.
     file: Vec<CertificateDer<'static>>,
 }
@@ -54,12 +57,22 @@ impl fmt::Display for RootOutOfDate {
 impl error::Error for RootOutOfDate {}
 
 impl TrustedRoots {
-    pub(crate) fn public(authorities: Vec<CertificateDer<'static>>) -> Self {
-        Self { authorities, file: Vec::new() }
+    pub(crate) fn public() -> Self {
+        Self { authorities: OnceLock::new(), file: Vec::new() }
     }
 
     pub(crate) fn private(file: Vec<CertificateDer<'static>>, checks_roots: bool) -> Self {
-        Self { authorities: file.iter().filter(|der| !checks_roots || may_issue(der)).cloned().collect(), file }
+        let authorities = Vec::from_iter(file.iter().filter(|der| !checks_roots || may_issue(der)).cloned());
+        Self { authorities: authorities.into(), file }
+    }
+
+    fn authorities(&self) -> &[CertificateDer<'static>] {
+        if let Some(authorities) = self.authorities.get() {
+            return authorities;
+        }
+        let roots = system::roots();
+        // After a failure, such as too many open files, the next handshake reads them again.
+        if roots.is_empty() { &[] } else { self.authorities.get_or_init(|| roots) }
     }
 }
 
@@ -126,7 +139,9 @@ impl ServerCertVerifier for CertificateVerifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let Some(TrustedRoots { authorities, file }) = &self.trust else { return Ok(ServerCertVerified::assertion()) };
+        let Some(trust) = &self.trust else { return Ok(ServerCertVerified::assertion()) };
+        let authorities = trust.authorities();
+        let file = &trust.file;
         if file.contains(der)
             && let Ok(certificate) = parse(der)
         {

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use wingbeat_base::pem;
 
-use crate::config::Trust;
-use crate::pem_file::PemFile;
+use super::config::Trust;
+use super::pem_file::PemFile;
 
 /// Which certificates one destination may show.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use std::{error, io, iter};
 
 use rustls::{AlertDescription, CertificateError, Error, InconsistentKeys, InvalidMessage};
 
-use crate::verifier::RootOutOfDate;
+use super::verifier::RootOutOfDate;
 
 const NO_COMMON_VERSION: &str = "the server has no version of TLS or no cipher in common with this client: enable TLS \
                                  1.3 on it, or TLS 1.2 with ECDHE and AES-GCM";
