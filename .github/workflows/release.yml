@@ -34,7 +34,7 @@ jobs:
       # Otherwise users would have to install the runtime of Visual C++.
       CARGO_TARGET_X86_64_PC_WINDOWS_MSVC_RUSTFLAGS: -C target-feature=+crt-static
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - uses: dtolnay/rust-toolchain@stable
         with:
           components: llvm-tools
@@ -60,7 +60,7 @@ jobs:
             echo "expected the version of the tag $GITHUB_REF_NAME, but the program is $version"
             exit 1
           fi
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: archive-${{ matrix.target }}
           path: target/dist/*.tar.gz*
@@ -70,7 +70,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 10
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - name: Build the wheel, and import the package from it
         run: |
           python3 -m venv "$RUNNER_TEMP/venv"
@@ -83,7 +83,7 @@ jobs:
       - name: Compare its version with the tag
         if: github.ref_type == 'tag'
         run: ls "wheel/wingbeat-${GITHUB_REF_NAME#v}-py3-none-any.whl"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: archive-python
           path: wheel/*
@@ -99,8 +99,8 @@ jobs:
     env:
       PUSH: ${{ github.ref_type == 'tag' && vars.IMAGE_REGISTRY != '' }}
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/download-artifact@v5
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with:
           pattern: archive-*-linux-gnu
           merge-multiple: true
@@ -109,8 +109,8 @@ jobs:
           mkdir -p release/amd64 release/arm64
           tar -xzf wingbeat-*-x86_64-unknown-linux-gnu.tar.gz -C release/amd64 --strip-components 1
           tar -xzf wingbeat-*-aarch64-unknown-linux-gnu.tar.gz -C release/arm64 --strip-components 1
-      - uses: docker/setup-qemu-action@v3
-      - uses: docker/setup-buildx-action@v3
+      - uses: docker/setup-qemu-action@v4
+      - uses: docker/setup-buildx-action@v4
       - name: Check that the image needs a key, gets ready with one, and stops at SIGTERM
         run: |
           docker buildx build --build-context release=release --load --tag wingbeat .
@@ -120,7 +120,7 @@ jobs:
           docker stop server
           test "$(docker wait server)" -eq 0
       - if: env.PUSH == 'true'
-        uses: docker/login-action@v3
+        uses: docker/login-action@v4
         with:
           registry: ${{ vars.IMAGE_REGISTRY }}
           # Only GitHub's registry may get the token of this workflow, so a missing variable must not choose it.
@@ -128,13 +128,13 @@ jobs:
           password: ${{ vars.IMAGE_USER == 'workflow' && github.token || secrets.IMAGE_PASSWORD }}
       - if: env.PUSH == 'true'
         id: names
-        uses: docker/metadata-action@v5
+        uses: docker/metadata-action@v6
         with:
           images: ${{ vars.IMAGE_REGISTRY }}/${{ vars.IMAGE_NAME || github.repository }}
           tags: |
             type=semver,pattern={{version}}
             type=semver,pattern={{major}}.{{minor}}
-      - uses: docker/build-push-action@v6
+      - uses: docker/build-push-action@v7
         with:
           context: .
           build-contexts: release=release
@@ -151,7 +151,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           pattern: archive-*
           merge-multiple: true

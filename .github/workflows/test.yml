@@ -25,7 +25,7 @@ jobs:
     outputs:
       jobs: ${{ steps.list.outputs.jobs }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - uses: dtolnay/rust-toolchain@master
         with:
           toolchain: ${{ env.PINNED_RUST }}
@@ -50,7 +50,7 @@ jobs:
     timeout-minutes: 45
     steps:
       # The check of the book reads the pages of earlier releases.
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
       - uses: dtolnay/rust-toolchain@master
@@ -75,14 +75,14 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - uses: dtolnay/rust-toolchain@stable
       - uses: Swatinem/rust-cache@v2
       - run: >-
           cargo test --locked --no-fail-fast
           -p wingbeat-websocket -p wingbeat-phoenix -p wingbeat-transport -p wingbeat-channels -p wingbeat-client
           -p wingbeat-channels-client -p wingbeat-inspector -p wingbeat-rooms -p wingbeat-supabase -p wingbeat
-          -p wingbeat-base -p wingbeat-token -p wingbeat-jwt -p wingbeat-chat
+          -p wingbeat-base -p wingbeat-token -p wingbeat-jwt -p wingbeat-tls -p wingbeat-chat
       - run: cargo test --locked -p wingbeat-cli --bins
       - name: Create a project, and run its tests
         shell: bash
@@ -94,7 +94,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - uses: dtolnay/rust-toolchain@stable
       - uses: Swatinem/rust-cache@v2
       # This installs the compiler that `rust-version` in Cargo.toml names.
