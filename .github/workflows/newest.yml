@@ -25,12 +25,13 @@ jobs:
       - uses: actions/checkout@v7
       - uses: dtolnay/rust-toolchain@stable
       - run: rm Cargo.lock
-      - name: Check that no dependency deprecates what the libraries use, with either TLS provider
+      - name: Check that no dependency deprecates what the libraries use, with either TLS provider or none
         env:
           RUSTFLAGS: -D deprecated
         run: |
           cargo check -p wingbeat-cli
           cargo check -p wingbeat-cli --no-default-features --features nats,postgres,redis
+          cargo check -p wingbeat --no-default-features --features client
       - name: Run the tests that need no broker, proxy or browser
         run: >-
           cargo test --no-fail-fast

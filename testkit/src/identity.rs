@@ -79,10 +79,10 @@ impl Identity {
     }
 }
 
-/// The cryptography of the tests' own clients and servers: ring, which every build has, and X25519 as most peers use.
+/// The cryptography of the tests' own clients and servers: ring, which builds quickly, and X25519 like most peers.
 #[must_use]
 pub fn crypto_provider() -> CryptoProvider {
-    #[allow(deprecated, reason = "rustls deprecates ring, but aws-lc-rs is not in every build")]
+    #[allow(deprecated, reason = "rustls deprecates ring, but aws-lc-rs is slower to build")]
     let provider = ring::default_provider();
     CryptoProvider { kx_groups: vec![ring::kx_group::X25519, ring::kx_group::SECP256R1], ..provider }
 }

@@ -324,6 +324,8 @@ fn features(workspace: &Workspace) -> Result<Tally, Failure> {
         workspace,
         "check --workspace --exclude wingbeat-cli --exclude wingbeat-fuzz --no-default-features --locked",
     )?;
+    // Alone, because other packages enable a TLS provider.
+    cargo(workspace, "check --package wingbeat --no-default-features --features client,nats,postgres,redis --locked")?;
     // Alone, because other packages enable the brokers and the inspector in the crate `wingbeat`.
     cargo(workspace, "check --package wingbeat-cli --no-default-features --locked")
 }

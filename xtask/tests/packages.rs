@@ -149,14 +149,32 @@ fn plain_cargo_run_compiles_no_aws_lc() {
     assert!(!built_crates(&[]).contains("aws-lc"));
 }
 
+/// The providers that these options of cargo turn on in rustls; `None` if the build has no rustls.
+fn tls_providers(options: &[&str]) -> Option<Vec<String>> {
+    let crates = built_crates(options);
+    let rustls = crates.lines().find(|line| line.starts_with("rustls v"))?;
+    Some(rustls.split([' ', ',']).filter(|word| ["aws_lc_rs", "ring"].contains(word)).map(String::from).collect())
+}
+
+/// With a second provider, `ClientConfig::builder` would panic in applications.
 #[test]
-fn aws_lc_is_the_default_of_each_crate_with_tls_and_can_be_left_out() {
-    // Applications do not name the internal crates, and the chat is there to build quickly.
-    let is_exempt = |name: &str| ["wingbeat-chat", "wingbeat-engine", "wingbeat-tls"].contains(&name);
-    for name in published().map(|package| package.name.as_str()).filter(|name| !is_exempt(name)) {
-        let least = built_crates(&["--package", name, "--no-default-features"]);
-        assert!(!least.contains("aws-lc"), "{name}");
-        let has_tls = least.contains("\nrustls v");
-        assert_eq!(built_crates(&["--package", name]).contains("\naws-lc-sys v"), has_tls, "{name}");
+fn each_library_turns_on_only_the_chosen_tls_provider() {
+    // Applications do not name the internal crates or the programs.
+    let exempt = ["wingbeat-chat", "wingbeat-cli", "wingbeat-engine", "wingbeat-tls"];
+    for package in published().filter(|package| !exempt.contains(&package.name.as_str())) {
+        let name = package.name.as_str();
+        let Some(default) = tls_providers(&["--package", name]) else { continue };
+        assert_eq!(default, ["aws_lc_rs"], "{name}");
+        let others =
+            package.features.keys().filter(|feature| !["aws-lc-rs", "default", "ring"].contains(&feature.as_str()));
+        let features = Vec::from_iter(others.map(String::as_str)).join(",");
+        let options = ["--package", name, "--no-default-features", "--features", &features];
+        assert_eq!(tls_providers(&options).unwrap(), [""; 0], "{name}");
+        assert_eq!(tls_providers(&[&options[..], &["--features", "ring"]].concat()).unwrap(), ["ring"], "{name}");
     }
+}
+
+#[test]
+fn the_program_has_tls_without_its_default_features() {
+    assert_eq!(tls_providers(&["--package", "wingbeat-cli", "--no-default-features"]).unwrap(), ["ring"]);
 }

@@ -56,8 +56,10 @@ impl BrokerTlsArgs {
             Some(path) => {
                 // On such a system, the NATS client accepts a CA file only with an installed provider. The libraries
                 // leave that to the application, and this program is the application.
-                if wingbeat_tls::has_unreadable_roots() {
-                    let _ = (**wingbeat_tls::provider()).clone().install_default();
+                if wingbeat_tls::has_unreadable_roots()
+                    && let Ok(provider) = wingbeat_tls::provider()
+                {
+                    let _ = (**provider).clone().install_default();
                 }
                 nats.with_root_certificates(path)
             }

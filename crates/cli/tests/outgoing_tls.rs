@@ -57,6 +57,18 @@ fn nats_follows_its_policy() {
     check_broker(&folder, &format!("--nats tls://{}", nats.address()));
 }
 
+/// The program has both of rustls's providers and installs none, so a library that built its own configuration would
+/// panic.
+#[test]
+fn nats_can_require_tls_although_the_url_does_not() {
+    let folder = Folder::new("nats-requires-tls");
+    let [certificate, key] = Identity::new(&["127.0.0.1"]).save(&folder);
+    let Some(nats) = Server::nats(&format!("tls {{ cert_file: {certificate:?}, key_file: {key:?} }}")) else { return };
+    let line = format!("--nats nats://{}", nats.address());
+    logs(&mut serve(&folder, &line), &[UNTRUSTED]);
+    logs(serve(&folder, &line).env("SSL_CERT_FILE", "certificate.pem"), &["NATS is connected"]);
+}
+
 #[test]
 fn a_ca_file_for_nats_needs_no_authorities_of_the_system() {
     let folder = Folder::new("nats-no-roots");

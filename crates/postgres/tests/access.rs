@@ -202,7 +202,7 @@ async fn a_server_must_have_the_key_of_its_certificate() {
             let key = if is_own { &identity.key } else { &root.key }.serialize_der().try_into().unwrap();
             let key = rustls::crypto::ring::sign::any_supported_type(&key).unwrap();
             let resolver = SingleCertAndKey::from(CertifiedKey::new(vec![identity.der.clone().into()], key));
-            let config = rustls::ServerConfig::builder_with_provider(wingbeat_tls::provider().clone());
+            let config = rustls::ServerConfig::builder_with_provider(wingbeat_tls::provider().unwrap().clone());
             let config = config.with_protocol_versions(&[version]).unwrap().with_no_client_auth();
             let config = Arc::new(config.with_cert_resolver(Arc::new(resolver)));
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -155,7 +155,7 @@ async fn an_owner_that_is_listed_by_address_may_prove_the_host_of_the_url() {
 
 fn take_all_slots(url: &str, certificate: &Path) {
     // The Redis library needs an installed provider for its own connections.
-    let _ = (**wingbeat_tls::provider()).clone().install_default();
+    let _ = (**wingbeat_tls::provider().unwrap()).clone().install_default();
     let tls = TlsCertificates { client_tls: None, root_cert: std::fs::read(certificate).ok() };
     let mut connection =
         redis::Client::build_with_tls(url, tls).and_then(|client| client.get_connection()).expect("TLS");

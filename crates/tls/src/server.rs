@@ -29,9 +29,9 @@ thread_local! {
 /// Builds the configuration for a certificate chain and its key, with TLS 1.2 and 1.3.
 ///
 /// # Errors
-/// The key does not match the certificate, or the provider supports neither it nor one of the versions.
+/// The key does not match the certificate, there is no provider, or it does not support the key or any version.
 pub fn server_config(chain: Vec<CertificateDer<'static>>, key: PrivateKeyDer<'static>) -> Result<ServerConfig, Error> {
-    config_with(provider(), chain, key)
+    config_with(provider()?, chain, key)
 }
 
 fn config_with(
@@ -51,7 +51,8 @@ fn with_optional_p384(provider: &Arc<CryptoProvider>) -> CryptoProvider {
     // rustls needs a group that lives forever. A process has at most two providers: ours and the installed one.
     static OF_BUILT_IN: OnceLock<OptionalP384> = OnceLock::new();
     static OF_INSTALLED: OnceLock<OptionalP384> = OnceLock::new();
-    let optional = if Arc::ptr_eq(provider, &BUILT_IN) { &OF_BUILT_IN } else { &OF_INSTALLED };
+    let is_built_in = BUILT_IN.as_ref().is_some_and(|built_in| Arc::ptr_eq(built_in, provider));
+    let optional = if is_built_in { &OF_BUILT_IN } else { &OF_INSTALLED };
 
     let mut provider = CryptoProvider::clone(provider);
     if let Some(group) = provider.kx_groups.iter_mut().find(|group| group.name() == NamedGroup::secp384r1) {

@@ -20,7 +20,7 @@ wingbeat_base::debug_as_sentence!(TlsOptionsError);
 /// the authorities of the operating system and has no certificate. Supports TLS 1.2 and 1.3, with rustls.
 ///
 /// The client uses the [crypto provider](rustls::crypto::CryptoProvider::install_default) that the process has installed
-/// before its first connection, or else aws-lc-rs, or ring if the `aws-lc-rs` feature is off.
+/// before its first connection, or else the one that the `aws-lc-rs` or `ring` feature selects.
 ///
 /// Connections that use clones of the same `TlsOptions` share a cache for resuming TLS sessions. All connections with
 /// the default settings share one, too.

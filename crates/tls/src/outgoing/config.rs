@@ -119,9 +119,9 @@ impl ClientTls {
     /// Builds the configuration, without a client certificate.
     ///
     /// # Errors
-    /// The system's verifier cannot be loaded, or the provider has none of the versions.
+    /// The system's verifier cannot be loaded, there is no provider, or it has none of the versions.
     pub fn config(&self) -> Result<ClientConfig, Error> {
-        let provider = crate::provider();
+        let provider = crate::provider()?;
         let verifier = self.verifier(provider)?;
         let builder = ClientConfig::builder_with_provider(provider.clone()).with_protocol_versions(self.versions)?;
         Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())

@@ -20,6 +20,10 @@ const BEST: NamedGroup = if cfg!(feature = "aws-lc-rs") { X25519MLKEM768 } else 
 /// A value that browsers list to check that servers ignore unknown groups (RFC 8701).
 const GREASE: NamedGroup = NamedGroup::Unknown(0x0a0a);
 
+fn built_in() -> &'static Arc<CryptoProvider> {
+    BUILT_IN.as_ref().unwrap()
+}
+
 #[allow(deprecated, reason = "an application may install this provider")]
 fn plain_ring() -> CryptoProvider {
     ring::default_provider()
@@ -95,7 +99,7 @@ fn connect(
 fn chromium_needs_one_hello() {
     let identity = Identity::localhost();
     let chromium = [GREASE, X25519MLKEM768, X25519, secp256r1, secp384r1];
-    assert_eq!(answer(&server(&BUILT_IN, &identity), &chromium), Some(BEST));
+    assert_eq!(answer(&server(built_in(), &identity), &chromium), Some(BEST));
     assert_eq!(answer(&server(&plain_ring().into(), &identity), &chromium), Some(X25519));
 }
 
@@ -103,7 +107,7 @@ fn chromium_needs_one_hello() {
 fn a_client_without_ml_kem_needs_one_hello() {
     let safari = [GREASE, X25519, secp256r1, secp384r1, NamedGroup::secp521r1];
     let openssl = [X25519, secp256r1, NamedGroup::X448, NamedGroup::secp521r1, secp384r1, NamedGroup::FFDHE2048];
-    for provider in [BUILT_IN.clone(), plain_ring().into()] {
+    for provider in [built_in().clone(), plain_ring().into()] {
         let config = server(&provider, &Identity::localhost());
         assert_eq!(answer(&config, &safari), Some(X25519));
         assert_eq!(answer(&config, &openssl), Some(X25519));
@@ -117,7 +121,7 @@ fn a_client_gets_its_first_classical_group() {
 
     let identity = Identity::localhost();
     let lists = [&[X25519, SECP384R1][..], &[SECP384R1], &[SECP256R1, SECP384R1, X25519], &[SECP384R1, X25519]];
-    for provider in [BUILT_IN.clone(), plain_ring().into()] {
+    for provider in [built_in().clone(), plain_ring().into()] {
         let config = server(&provider, &identity);
         for version in [&TLS13, &TLS12] {
             for groups in lists {
@@ -139,9 +143,9 @@ fn a_provider_with_only_p384_serves_a_client_that_prefers_another_group() {
 #[test]
 fn our_clients_need_one_hello() {
     let identity = Identity::localhost();
-    let ours = server(&BUILT_IN, &identity);
+    let ours = server(built_in(), &identity);
     let without_ml_kem = identity.server_config();
-    for (client, group) in [(CryptoProvider::clone(&BUILT_IN), BEST), (with_p384_last(plain_ring()), X25519)] {
+    for (client, group) in [(CryptoProvider::clone(built_in()), BEST), (with_p384_last(plain_ring()), X25519)] {
         assert_eq!(connect(&ours, &identity, client.clone(), &TLS13), group);
         assert_eq!(connect(&without_ml_kem, &identity, client, &TLS13), X25519);
     }

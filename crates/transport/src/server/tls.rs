@@ -22,9 +22,9 @@ use wingbeat_base::pem;
 /// of input and 33 KiB of output for it.
 ///
 /// The server uses the [crypto provider](rustls::crypto::CryptoProvider::install_default) that the process has
-/// installed when the certificate is loaded. Without one, it uses aws-lc-rs, or ring if the `aws-lc-rs` feature is off.
-/// Clients resume sessions with tickets, which take no memory on the server. An installed provider cannot make tickets,
-/// so aws-lc-rs or ring always encrypts them; [`from_rustls`](Self::from_rustls) lets you choose.
+/// installed when the certificate is loaded. Without one, it uses the one that the `aws-lc-rs` or `ring` feature
+/// selects. Clients resume sessions with tickets, which take no memory on the server. An installed provider cannot make
+/// tickets, so they need one of these features; [`from_rustls`](Self::from_rustls) lets you choose.
 #[derive(Clone)]
 pub struct TlsConfig {
     inner: Arc<SharedTls>,
@@ -39,7 +39,7 @@ struct SharedTls {
 struct PemFiles {
     certificates: PathBuf,
     key: PathBuf,
-    tickets: Arc<dyn ProducesTickets>,
+    tickets: Option<Arc<dyn ProducesTickets>>,
 }
 
 struct LoadedTls {
@@ -153,7 +153,7 @@ impl TlsConfig {
     }
 }
 
-fn tickets() -> Result<Arc<dyn ProducesTickets>, TlsError> {
+fn tickets() -> Result<Option<Arc<dyn ProducesTickets>>, TlsError> {
     wingbeat_tls::ticketer().map_err(TlsError::Unusable)
 }
 
@@ -175,13 +175,15 @@ struct Pem<'a> {
 }
 
 impl LoadedTls {
-    fn from_pem(chain: Pem<'_>, key: Pem<'_>, tickets: Arc<dyn ProducesTickets>) -> Result<Self, TlsError> {
+    fn from_pem(chain: Pem<'_>, key: Pem<'_>, tickets: Option<Arc<dyn ProducesTickets>>) -> Result<Self, TlsError> {
         let chain = parse_chain(chain.place, chain.text)?;
         let key = parse_key(key.place, key.text)?;
         let validity = chain.first().and_then(|own| Validity::of(own));
         let chain_length = chain.len();
         let mut config = wingbeat_tls::server_config(chain, key).map_err(TlsError::Unusable)?;
-        config.ticketer = tickets;
+        if let Some(tickets) = tickets {
+            config.ticketer = tickets;
+        }
         Ok(Self { validity, chain_length, ..Self::new(config) })
     }
 
@@ -239,7 +241,7 @@ pub enum TlsError {
         /// The path of the file, or which text was given.
         place: String,
     },
-    /// The key does not match the certificate, or one of them is of an unsupported kind.
+    /// The key does not match the certificate, one of them is of an unsupported kind, or there is no crypto provider.
     #[error("the certificate cannot be used: {}", why_unusable(.0))]
     Unusable(#[source] rustls::Error),
     /// A reload has found a certificate that has expired, or is not valid yet.
