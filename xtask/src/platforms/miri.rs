@@ -5,7 +5,7 @@ use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
 /// The modules with `unsafe`. Miri cannot make the system call of `send_queue.rs`.
-const MODULES: [&str; 4] = ["mask::", "utf8::", "utf8_check::", "writing::"];
+const MODULES: [&str; 2] = ["utf8::", "writing::"];
 
 /// Runs the tests.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
