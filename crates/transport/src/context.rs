@@ -20,8 +20,8 @@ use crate::id::ConnectionId;
 use crate::message::EncodedMessage;
 use crate::output::answers::{HEADER_BYTES, try_append_frame};
 use crate::send_error::SendError;
-use crate::worker::inbox::has_commands;
 use crate::worker::turn::{ConnectionSlot, Turn};
+use crate::worker::turn_queue::has_commands;
 
 /// A connection in a callback of its handler. It also gives access to the worker.
 ///

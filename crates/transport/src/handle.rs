@@ -10,7 +10,8 @@ use crate::message::EncodedMessage;
 use crate::output::policy::Shedding;
 use crate::recv_loop::task::note_send_error;
 use crate::send_error::SendError;
-use crate::worker::inbox::{Command, Inbox};
+use crate::worker::command::Command;
+use crate::worker::inbox::Inbox;
 use crate::worker::turn::Turn;
 
 /// A handle to a connection, for any thread. It does not keep the connection open. A clone increments a reference

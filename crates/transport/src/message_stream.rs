@@ -11,7 +11,7 @@ use crate::connection::fragments::{FragmentSenderId, HANDLER};
 use crate::handle::ConnectionHandle;
 use crate::recv_loop::task::note_send_error;
 use crate::send_error::SendError;
-use crate::worker::inbox::Command;
+use crate::worker::command::Command;
 use crate::worker::turn::Turn;
 
 impl ConnectionHandle {

@@ -1,7 +1,7 @@
 //! The event loop of a worker. It waits for ready sockets, commands in its inbox, and the next deadline.
 //!
 //! One pass of the loop is a *turn*. For each ready connection, the worker reads its input, calls its handler, and
-//! writes its output. Output that a handler has sent to other connections is written at the end of the turn. That
+//! writes its output (`reading.rs`). Output that a handler has sent to other connections is written at the end of the turn. That
 //! output is written for at most [`WRITES_PER_TURN`] connections, and for the remaining ones in the next turns, so that
 //! ready sockets need not wait for all these writes. A turn that has written a few MiB also postpones large writes, and
 //! makes the small ones first. New connections and uploads are read after the other connections, as far as the
@@ -15,11 +15,12 @@ pub(crate) mod opening;
 mod pauses;
 mod publisher;
 mod read_queues;
+mod reading;
 mod spin;
 
 use std::cell::RefCell;
 use std::future::poll_fn;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
@@ -29,9 +30,8 @@ use tokio::time::Sleep;
 
 use crate::clock;
 use crate::config::MAX_SPIN;
-use crate::connection::InputVolume;
 use crate::connection::deadlines::{DeadlineQueue, Tick};
-use crate::connection::life::{EndAction, OpeningStep, Phase};
+use crate::connection::life::EndAction;
 use crate::connection::turn_state::TurnState;
 use crate::event_loop::handshake::Handshakes;
 use crate::event_loop::pauses::Pauses;
@@ -43,10 +43,11 @@ use crate::recv_loop::direct_send::{RestingWorker, SharedWorker};
 use crate::recv_loop::last_writes::write_at_exit;
 use crate::server::accepting::{Acceptors, is_listener};
 use crate::server::shutdown::{Shutdown, ShutdownOrder};
-use crate::system::{Acceptor, Events, ReadOutcome, ReadinessEvent};
+use crate::system::{Acceptor, Events, ReadinessEvent};
 use crate::worker::held_output::Holds;
-use crate::worker::inbox::{InTurn, Inbox, InboxReceiver};
+use crate::worker::inbox::{Inbox, InboxReceiver};
 use crate::worker::turn::Turn;
+use crate::worker::turn_queue::InTurn;
 use crate::worker::watchdog::{SLOW, Watchdog, WorkerActivity};
 
 /// The maximum number of readiness events that the worker takes at once.
@@ -68,14 +69,6 @@ const WRITES_PER_TURN: usize = 128;
 const POLLS_PER_YIELD: usize = 16;
 /// The connection index that the watchdog gets for work that belongs to no connection.
 const NO_CONNECTION: u32 = 0;
-
-/// When the worker should try to read a connection again.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum NextRead {
-    AtOnce,
-    /// After the next event, or in a later turn.
-    Later,
-}
 
 pub(crate) struct EventLoop {
     turn: Turn,
@@ -457,142 +450,6 @@ impl EventLoop {
         if has_input && !self.read_queues.defer(index, &mut connection) {
             self.serve_connection(index);
         }
-    }
-
-    /// Handles one connection: reads at most one buffer of input, delivers the messages, and writes the output.
-    fn serve_connection(&mut self, index: u32) {
-        // What a pending `handle_drained` sends must not count as the answer to this input.
-        self.turn.carry_out();
-        while self.read(index) == NextRead::AtOnce {}
-        self.turn.count_waiting_input(index);
-        self.turn.carry_out();
-        self.turn.flush_one(index);
-    }
-
-    /// Reads once from the connection, and handles the input.
-    fn read(&mut self, index: u32) -> NextRead {
-        self.take_left_over(index);
-        let Some(mut connection) = self.turn.connection(index) else { return NextRead::Later };
-        // After a failed write, even a paused connection is read once. It ends at once if no input is left.
-        let may_read = connection.may_read() || connection.life.is_output_lost();
-        if !may_read || !connection.readable || connection.left_over || connection.waits_for_memory() {
-            return NextRead::Later;
-        }
-
-        let was_quiet = connection.volume <= InputVolume::Small;
-        let kept = connection.rest.len();
-        // The rest of a large message goes directly into its own memory, and all other input into the shared buffer.
-        let payload = connection.read_payload();
-        let is_payload = payload.is_some();
-        let read = payload.unwrap_or_else(|| connection.read_shared(&mut self.buffer));
-        let input = match read {
-            Ok(input) if input.count > 0 => input,
-            Err(error) if error.kind() == ErrorKind::Interrupted => return NextRead::AtOnce,
-            Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                connection.handle_empty_socket();
-                return NextRead::Later;
-            }
-            // The stream has ended, or the read has failed.
-            read => {
-                if let Some(end) = connection.handle_end(read.err())
-                    && let Some(cx) = self.turn.context(index)
-                {
-                    cx.end(end);
-                }
-                return NextRead::Later;
-            }
-        };
-        connection.note_read(input);
-
-        let ReadOutcome { count, is_drained } = input;
-        if is_payload {
-            self.take_payload(index, count);
-        } else {
-            self.take_shared_input(index, kept + count);
-        }
-
-        // If the peer has closed its side, the next read finds the end of the stream. Otherwise the connection is no
-        // longer `readable`, and the next call returns without a read.
-        if is_drained { NextRead::AtOnce } else { self.plan_next_read(index, was_quiet) }
-    }
-
-    /// Handles `bytes` that were read directly into the memory of a large message.
-    #[inline]
-    fn take_payload(&mut self, index: u32, bytes: usize) {
-        if let Some(mut cx) = self.turn.context(index) {
-            cx.take_payload(bytes);
-        }
-        self.keep_input(index, &[]);
-    }
-
-    /// Handles the first `bytes` of the shared buffer. The connection keeps the part that cannot be handled yet.
-    #[inline]
-    fn take_shared_input(&mut self, index: u32, bytes: usize) {
-        let mut buffer = std::mem::take(&mut self.buffer);
-        let used = self.take_input(index, &mut buffer[..bytes]);
-        self.keep_input(index, &buffer[used..bytes]);
-        self.buffer = buffer;
-    }
-
-    /// Decides when to read the input that the last read has left in the socket. `was_quiet` says that the client had
-    /// sent little before that read.
-    #[inline]
-    fn plan_next_read(&mut self, index: u32, was_quiet: bool) -> NextRead {
-        let Some(mut connection) = self.turn.connection(index) else { return NextRead::Later };
-        // The rest of a quiet client's small message should not wait behind all uploads.
-        if was_quiet && connection.arrival().is_some_and(|message| !message.is_large()) {
-            return NextRead::AtOnce;
-        }
-        connection.read_again();
-        NextRead::Later
-    }
-
-    /// Stores the undecoded `rest` in the connection, and counts it in the input budget if necessary.
-    fn keep_input(&mut self, index: u32, rest: &[u8]) {
-        if self.turn.connection(index).is_some_and(|mut connection| connection.keep_input(rest))
-            && let Some(mut cx) = self.turn.context(index)
-        {
-            cx.count_kept_input();
-        }
-    }
-
-    /// Handles the input that the connection has kept while reading was paused. Call this before reading new input.
-    fn take_left_over(&mut self, index: u32) {
-        let Some(mut connection) = self.turn.connection(index) else { return };
-        if connection.left_over && connection.may_read() {
-            connection.left_over = false;
-            let mut rest = std::mem::take(&mut connection.rest);
-            let used = self.take_input(index, &mut rest);
-            self.keep_input(index, &rest[used..]);
-        }
-    }
-
-    /// Handles as much of `input` as possible now. Returns the number of bytes used.
-    fn take_input(&mut self, index: u32, input: &mut [u8]) -> usize {
-        let mut used = 0;
-        self.turn.state.watcher.begin_input();
-        while used < input.len()
-            && let Some(mut cx) = self.turn.context(index)
-        {
-            let connection = cx.connection_ref();
-            let taken = match connection.life.phase() {
-                Phase::Lingering(_) => return input.len(),
-                Phase::Opening { step: OpeningStep::Deciding, .. } => None,
-                Phase::Opening { step: OpeningStep::Preamble, .. } => self.handshakes.take_preamble(cx, &input[used..]),
-                Phase::Opening { step: OpeningStep::Head, .. } => {
-                    // The number of bytes of the head that were checked before. A PROXY header before the head does not
-                    // count.
-                    let seen = connection.rest.len().saturating_sub(used);
-                    self.handshakes.take_head(cx, &input[used..], seen)
-                }
-                Phase::Open { .. } | Phase::Closing(_) => cx.take_input(&mut input[used..]),
-            };
-            match taken {
-                Some(taken) => used += taken,
-                None => break,
-            }
-        }
-        used
     }
 
     /// Checks all connections that are due in the deadline queue.

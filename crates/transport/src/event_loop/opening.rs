@@ -23,7 +23,7 @@ use crate::mount::{Answer, Upgrade};
 use crate::send_error::SendError;
 use crate::server::shutdown::Shutdown;
 use crate::stream::Stream;
-use crate::worker::inbox::Command;
+use crate::worker::command::Command;
 use crate::worker::turn::Turn;
 use crate::worker::watchdog::WorkerActivity;
 use crate::worker::workers::Workers;

@@ -5,7 +5,8 @@ use std::net::IpAddr;
 use crate::budget::{ClientCharge, HTTP_CONNECTION_BYTES};
 use crate::connection::quota::{ConnectionPermit, ConnectionQuota, QuotaExceeded};
 use crate::send_error::SendError;
-use crate::worker::inbox::{Command, Inbox};
+use crate::worker::command::Command;
+use crate::worker::inbox::Inbox;
 use crate::worker::task_guard::TaskGuard;
 use crate::worker::turn::Turn;
 

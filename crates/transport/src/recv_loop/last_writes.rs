@@ -11,7 +11,8 @@ use parking_lot::Mutex;
 
 use crate::recv_loop::direct_send::with_worker;
 use crate::system;
-use crate::worker::inbox::{Command, Inbox, WeakInbox};
+use crate::worker::command::Command;
+use crate::worker::inbox::{Inbox, WeakInbox};
 use crate::worker::turn::Turn;
 use crate::worker::watchdog::checks::STUCK;
 

@@ -10,7 +10,7 @@ use crate::connection::life::EndAction;
 use crate::options::drain::Drain;
 use crate::server::shutdown::{Shutdown, ShutdownOrder};
 use crate::server::state::ServerState;
-use crate::worker::inbox::Command;
+use crate::worker::command::Command;
 use crate::worker::own_task;
 use crate::worker::turn::Turn;
 

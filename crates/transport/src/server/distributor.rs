@@ -14,7 +14,8 @@ use crate::server::accepting::{Acceptors, Arrival};
 use crate::server::failure::run_or_exit;
 use crate::server::state::ServerState;
 use crate::system::Acceptor;
-use crate::worker::inbox::{Command, Inbox};
+use crate::worker::command::Command;
+use crate::worker::inbox::Inbox;
 
 /// A handle to the thread that accepts connections for all workers. Dropping the handle does not stop the thread.
 #[derive(Debug)]

@@ -27,7 +27,7 @@ use crate::options::drain::{Drain, DrainRound, Drainer};
 use crate::server::service_hold::PendingDrain;
 use crate::server::spread::{Spread, WorkerSpread};
 use crate::server::state::ServerState;
-use crate::worker::inbox::Command;
+use crate::worker::command::Command;
 use crate::worker::turn::Turn;
 use crate::worker::workers::Workers;
 

@@ -15,8 +15,9 @@ use crate::handler::Handler;
 use crate::id::ConnectionId;
 use crate::message::EncodedMessage;
 use crate::recv_loop::queue::CheckQueue;
-use crate::worker::inbox::{Command, Job, has_commands, put_back_commands, take_command, take_commands};
+use crate::worker::command::{Command, Job};
 use crate::worker::turn::Turn;
+use crate::worker::turn_queue::{has_commands, put_back_commands, take_command, take_commands};
 use crate::worker::watchdog::WorkerActivity;
 
 /// The maximum number of callbacks in a row. Handlers that answer each other without end must leave time for other

@@ -1,9 +1,7 @@
-//! The commands to a worker, and the queues that carry them.
+//! A worker's inbox: a lock-free queue of commands, which wakes the worker once for many of them.
 //!
-//! A command from a callback of the same worker goes to the queue of the current turn. This needs neither a lock nor a
-//! wake-up, and the command is executed at the latest right after the callback. All other commands go to the inbox, a
-//! lock-free queue that wakes the worker once for many commands. In both cases, the commands of one thread keep their
-//! order.
+//! A command from a callback of the same worker goes to the queue of the current turn instead (`turn_queue.rs`). In
+//! both cases, the commands of one thread keep their order.
 //!
 //! So a worker's own commands overtake the commands in its inbox. For a job that must not overtake them, the worker
 //! posts a [`Command::Mark`] to its inbox, and executes all commands before that marker first.
@@ -11,28 +9,26 @@
 //! The inbox is limited by the number of commands, and by their memory, which is counted in two *accounts*: one for
 //! small commands, and one for large ones.
 
-use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, VecDeque};
+use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake};
 
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
-use wingbeat_websocket::CloseCode;
 
 use crate::budget::{QueueAccount, ServerMemory};
-use crate::connection::SpaceNotifier;
 use crate::connection::life::Recipient;
 use crate::connection::send_credit::SendCredits;
-use crate::handler::Info;
 use crate::id::ConnectionId;
-use crate::message::EncodedMessage;
 use crate::observer::stats::Stats;
 use crate::send_error::SendError;
+use crate::worker::command::{Command, Job};
 use crate::worker::http_count::HttpCount;
 use crate::worker::task_guard::TaskCounts;
 use crate::worker::turn::Turn;
+use crate::worker::turn_queue::{is_in_turn_of, post_to_own_worker};
 use crate::worker::watchdog::WorkerStatus;
 
 /// The maximum number of commands that a worker takes from its inbox at once.
@@ -43,46 +39,6 @@ const COMMAND_BYTES: usize = 96;
 
 /// From this size on, a command counts in the account for large ones.
 const LARGE_BYTES: usize = 256 << 10;
-
-/// A function that runs in a turn of a worker.
-pub(crate) type Job = Box<dyn FnOnce(&mut Turn) + Send>;
-
-pub(crate) enum Command {
-    /// Sends `message`. `written` gets the result once there is space for another message.
-    Send {
-        to: ConnectionId,
-        message: EncodedMessage,
-        written: Option<SpaceNotifier>,
-    },
-    /// As `Send`, for a message that must not be dropped.
-    Reply {
-        to: ConnectionId,
-        message: EncodedMessage,
-    },
-    Close {
-        to: ConnectionId,
-        code: CloseCode,
-        reason: Box<str>,
-    },
-    Info {
-        to: ConnectionId,
-        info: Info,
-    },
-    /// A polled stream is ready.
-    Wake(Arc<StreamWaker>),
-    Run(Job),
-    /// A job that calls handlers, so it must wait until the current callback has returned.
-    RunLater(Job),
-    /// A job that runs no code of the application, so it may also run between two turns, inside a task's `send`.
-    RunAnytime(Job),
-    /// A marker in the inbox. `catch_up` executes all commands before it, and then stops.
-    Mark,
-    /// Once this is among the commands of a turn, the worker executes those before it however long they take.
-    Barrier,
-}
-
-/// Every message between threads is a command, so it must be small.
-const _: () = assert!(size_of::<Command>() <= 40);
 
 /// A command in the inbox, with the memory that it takes.
 type PostedCommand = (Command, usize);
@@ -119,78 +75,10 @@ impl Wake for StreamWaker {
 }
 
 thread_local! {
-    /// Commands that were posted during the current turn of this thread's worker.
-    static COMMANDS: RefCell<VecDeque<Command>> = const { RefCell::new(VecDeque::new()) };
-    /// Whether `COMMANDS` is not empty. The worker checks this once or twice per message, and a flag is cheaper to read
-    /// than the queue.
-    static HAS_COMMANDS: Cell<bool> = const { Cell::new(false) };
-    /// Identifies the inbox of the worker that is in a turn on this thread; 0 outside of a turn.
-    static CURRENT_INBOX: Cell<usize> = const { Cell::new(0) };
     /// Whether the worker has taken commands from its inbox that it has not executed yet.
     static HAS_TAKEN: Cell<bool> = const { Cell::new(false) };
     /// Whether the worker is in `catch_up`, where it executes the commands of its inbox ahead of a job.
     static IS_CATCHING_UP: Cell<bool> = const { Cell::new(false) };
-}
-
-/// While this guard exists, commands from this thread to its own worker bypass the inbox, and go to the queue of the
-/// turn.
-pub(crate) struct InTurn;
-
-impl InTurn {
-    pub(crate) fn enter(inbox: &Inbox) -> Self {
-        CURRENT_INBOX.set(inbox.identity());
-        Self
-    }
-}
-
-impl Drop for InTurn {
-    fn drop(&mut self) {
-        CURRENT_INBOX.set(0);
-    }
-}
-
-/// Whether the queue of the current turn contains a command.
-#[inline]
-pub(crate) fn has_commands() -> bool {
-    HAS_COMMANDS.get()
-}
-
-/// Removes the next command from the queue of the current turn.
-#[inline]
-pub(crate) fn take_command() -> Option<Command> {
-    if !has_commands() {
-        return None;
-    }
-    take_first()
-}
-
-/// Removes all commands from the queue of the current turn; `None` if it is empty.
-pub(crate) fn take_commands() -> Option<VecDeque<Command>> {
-    HAS_COMMANDS.replace(false).then(|| COMMANDS.take())
-}
-
-/// Puts back the commands that [`take_commands`] has removed. The queue must be empty.
-pub(crate) fn put_back_commands(later: VecDeque<Command>) {
-    debug_assert!(!has_commands(), "the commands in the queue would be lost");
-    COMMANDS.set(later);
-    HAS_COMMANDS.set(true);
-}
-
-#[cold]
-fn take_first() -> Option<Command> {
-    COMMANDS.with_borrow_mut(|commands| {
-        debug_assert!(!commands.is_empty(), "`HAS_COMMANDS` is set without a command");
-        let first = commands.pop_front();
-        HAS_COMMANDS.set(!commands.is_empty());
-        first
-    })
-}
-
-/// Queues a command for the worker whose turn is running on this thread.
-#[inline]
-fn post_to_own_worker(command: Command) {
-    COMMANDS.with_borrow_mut(|commands| commands.push_back(command));
-    HAS_COMMANDS.set(true);
 }
 
 /// The sending end of a worker's inbox, for any thread. A clone increments a reference count.
@@ -308,13 +196,14 @@ impl Inbox {
         stats
     }
 
-    fn identity(&self) -> usize {
+    #[inline]
+    pub(super) fn identity(&self) -> usize {
         Arc::as_ptr(&self.0) as usize
     }
 
     /// Whether the caller runs in a turn of this inbox's worker.
     pub(crate) fn is_current(&self) -> bool {
-        CURRENT_INBOX.get() == self.identity()
+        is_in_turn_of(self)
     }
 }
 

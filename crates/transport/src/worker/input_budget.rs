@@ -11,7 +11,7 @@ use crate::connection::deadlines::{PackedTick, duration};
 use crate::connection::life::{PauseReason, Recipient};
 use crate::context::Context;
 use crate::stream::Stream;
-use crate::worker::inbox::Command;
+use crate::worker::command::Command;
 use crate::worker::turn::Turn;
 
 impl Turn {

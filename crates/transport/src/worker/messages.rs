@@ -21,7 +21,7 @@ use crate::connection::life::{EndAction, InputEnd, PING_PAYLOAD, Recipient};
 use crate::context::Context;
 use crate::handler::Handler;
 use crate::worker::callbacks::Panicked;
-use crate::worker::inbox::has_commands;
+use crate::worker::turn_queue::has_commands;
 use crate::worker::watchdog::WorkerActivity;
 
 /// The bit in the first byte of a frame that marks a compressed message (RFC 7692 §6).

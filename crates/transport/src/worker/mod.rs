@@ -7,6 +7,7 @@
 mod budget;
 pub(crate) mod callbacks;
 pub(crate) mod client_log;
+pub(crate) mod command;
 pub(crate) mod held_output;
 pub(crate) mod http_count;
 pub(crate) mod inbox;
@@ -15,5 +16,6 @@ pub(crate) mod messages;
 pub(crate) mod own_task;
 pub(crate) mod task_guard;
 pub(crate) mod turn;
+pub(crate) mod turn_queue;
 pub(crate) mod watchdog;
 pub(crate) mod workers;

@@ -33,7 +33,8 @@ use crate::output::policy::Shedding;
 use crate::send_error::SendError;
 use crate::stream::Stream;
 use crate::system::Poller;
-use crate::worker::inbox::{Command, InboxReceiver, StreamWaker};
+use crate::worker::command::Command;
+use crate::worker::inbox::{InboxReceiver, StreamWaker};
 use crate::worker::watchdog::Watchdog;
 use crate::worker::workers::Workers;
 

@@ -11,7 +11,8 @@ use crate::handle::ConnectionHandle;
 use crate::id::{ConnectionId, WorkerId};
 use crate::observer::stats::Stats;
 use crate::send_error::SendError;
-use crate::worker::inbox::{Command, Inbox};
+use crate::worker::command::Command;
+use crate::worker::inbox::Inbox;
 use crate::worker::task_guard::{TaskCounts, TaskGuard};
 use crate::worker::turn::Turn;
 
