@@ -117,7 +117,7 @@ impl Context<'_> {
     ///
     /// # Errors
     /// [`SendError::Closed`] after the server has sent a Close; [`SendError::Full`] if the peer does not read and its
-    /// output queue is full, see [`SocketOptions::max_output_bytes`](crate::SocketOptions::max_output_bytes);
+    /// output queue is full, see [`SocketOptions::with_max_output`](crate::SocketOptions::with_max_output);
     /// [`SendError::MessageNotFinished`] while a message is being sent in fragments.
     #[inline]
     pub fn send(&mut self, message: Message<'_>) -> Result<(), SendError> {
@@ -325,8 +325,8 @@ impl Context<'_> {
         self.prepare().compression = compression;
     }
 
-    /// Changes the [idle timeout](crate::SocketOptions::idle_timeout), counted from now; `None` for no limit. This has
-    /// no effect if the connection has a [`KeepAlive`](crate::options::KeepAlive).
+    /// Changes the [idle timeout](crate::SocketOptions::with_idle_timeout), counted from now; `None` for no limit. This
+    /// has no effect if the connection has a [`KeepAlive`](crate::options::KeepAlive).
     pub fn set_idle_timeout(&mut self, idle_timeout: impl Into<Option<Duration>>) {
         let idle_timeout = idle_timeout.into();
         self.connection().change_life(|life| life.set_idle_timeout(idle_timeout));
@@ -339,7 +339,7 @@ impl Context<'_> {
     }
 
     /// Whether the peer reads too slowly: its socket accepts no more data, and more than
-    /// [`SocketOptions::congested_bytes`](crate::SocketOptions::congested_bytes) are queued. If much is queued, this
+    /// the [congestion limit](crate::SocketOptions::with_congested_bytes) is queued. If much is queued, this
     /// first tries to write it. The connection stays congested until at most half of that is queued. Then
     /// [`Handler::handle_drained`](crate::Handler::handle_drained) is called once.
     pub fn is_congested(&mut self) -> bool {

@@ -75,7 +75,7 @@ pub trait Handler: Any + Send {
     }
 
     /// Called for each part of a message instead of [`handle_message`](Self::handle_message), if
-    /// [`SocketOptions::has_fragments`](crate::SocketOptions::has_fragments) is set. The parts of a message arrive in
+    /// [`SocketOptions::with_fragments`](crate::SocketOptions::with_fragments) is set. The parts of a message arrive in
     /// order, and before the next message. Control frames may come between them.
     fn handle_fragment(&mut self, fragment: Fragment<'_>, cx: &mut Context<'_>) {
         static LOGGED: WarnedHandlers = WarnedHandlers::new(BTreeSet::new());
@@ -88,7 +88,8 @@ pub trait Handler: Any + Send {
     }
 
     /// Called for each text message instead of [`handle_message`](Self::handle_message), if
-    /// [`SocketOptions::checks_text`](crate::SocketOptions::checks_text) is off. The text may be invalid UTF-8.
+    /// [`SocketOptions::with_checked_text`](crate::SocketOptions::with_checked_text) is off. The text may be invalid
+    /// UTF-8.
     fn handle_unchecked_text(&mut self, text: &[u8], cx: &mut Context<'_>) {
         static LOGGED: WarnedHandlers = WarnedHandlers::new(BTreeSet::new());
         if is_new(self.name(), &LOGGED) {
@@ -110,7 +111,7 @@ pub trait Handler: Any + Send {
     fn handle_info(&mut self, info: Info, cx: &mut Context<'_>) {}
 
     /// Called once when a [congested](Context::is_congested) connection has written enough: at most half of
-    /// [`SocketOptions::congested_bytes`](crate::SocketOptions::congested_bytes) is still queued. A handler that
+    /// the [congestion limit](crate::SocketOptions::with_congested_bytes) is still queued. A handler that
     /// stopped sending because of congestion continues here.
     ///
     /// The server also calls this while the connection is still congested, at most once a second, if all of these hold:

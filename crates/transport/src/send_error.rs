@@ -14,7 +14,7 @@ pub enum SendError {
     /// or [`Shedding`](crate::options::Shedding) allows. The connection stays open.
     #[error("the message was dropped: the output of the connection is full")]
     Dropped,
-    /// The worker's inbox is full: it holds [`Config::max_inbox_commands`](crate::Config::max_inbox_commands) commands.
+    /// The worker's inbox is full: see [`Config::with_max_inbox_commands`](crate::Config::with_max_inbox_commands).
     #[error("the worker is busy")]
     Busy,
     /// A Ping or Pong carries at most 125 bytes (RFC 6455 §5.5).

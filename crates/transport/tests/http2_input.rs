@@ -257,9 +257,8 @@ fn waiting_bodies_that_overflow_the_budget_are_refused_and_the_others_arrive() {
 
 #[test]
 fn the_default_window_grows_to_1_mib_for_an_upload_and_a_set_one_stays() {
-    for (http2, grows) in
-        [(Http2Config::default(), true), (Http2Config::default().with_stream_window_bytes(250_000), false)]
-    {
+    let fixed = |bytes| Http2Config::default().with_stream_window_bytes(bytes);
+    for (http2, grows) in [(Http2Config::default(), true), (fixed(250_000), false), (fixed(256 << 10), false)] {
         let router = Router::new().route("/", post(async |body: Bytes| body.len().to_string()));
         let server = TestServer::of(Server::new(config().with_http2(http2)).start(router).expect("a port"));
         let mut client = connect(server.addr());

@@ -36,7 +36,7 @@ impl Lanes {
 
     fn config(&self) -> Config {
         let (plain, tls) = (self.folder.join("plain.sock"), self.folder.join("tls.sock"));
-        let mut config = config()
+        let config = config()
             .with_listener(Listener::tcp(ANY_PORT))
             .with_listener(Listener::unix(plain).with_mode(0o600))
             .with_listener(Listener::tcp(ANY_PORT).with_tls(tls_config(&self.identity)))
@@ -45,8 +45,8 @@ impl Lanes {
             .with_listener(
                 Listener::tcp(ANY_PORT).with_tls(tls_config(&self.identity)).with_proxy_protocol(Network::loopback()),
             );
-        config.listeners.retain(|listener| cfg!(unix) || listener.unix_path().is_none());
-        config
+        let usable = config.listeners().iter().filter(|listener| cfg!(unix) || listener.unix_path().is_none());
+        config.clone().with_listeners(usable.cloned())
     }
 
     fn open(&self, server: &TestServer, lane: &str, path: &str) -> AnyPeer {

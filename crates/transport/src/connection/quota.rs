@@ -22,7 +22,7 @@ use crate::observer::limits::note_limit;
 const SHARDS: usize = 16;
 
 /// Counts connections against [`Config::max_connections`](crate::Config::max_connections), and those of each address
-/// against [`Config::max_connections_per_address`](crate::Config::max_connections_per_address).
+/// against [`Config::with_max_connections_per_address`](crate::Config::with_max_connections_per_address).
 #[derive(Clone, Debug)]
 pub(crate) struct ConnectionQuota {
     taken: Arc<AtomicUsize>,

@@ -1,11 +1,11 @@
 //! The event loop of a worker. It waits for ready sockets, commands in its inbox, and the next deadline.
 //!
 //! One pass of the loop is a *turn*. For each ready connection, the worker reads its input, calls its handler, and
-//! writes its output (`reading.rs`). Output that a handler has sent to other connections is written at the end of the turn. That
-//! output is written for at most [`WRITES_PER_TURN`] connections, and for the remaining ones in the next turns, so that
-//! ready sockets need not wait for all these writes. A turn that has written a few MiB also postpones large writes, and
-//! makes the small ones first. New connections and uploads are read after the other connections, as far as the
-//! [`ReadQueues`] allow. Commands that take long are spread over several turns, too.
+//! writes its output (`reading.rs`). Output that a handler has sent to other connections is written at the end of the
+//! turn. That output is written for at most [`WRITES_PER_TURN`] connections, and for the remaining ones in the next
+//! turns, so that ready sockets need not wait for all these writes. A turn that has written a few MiB also postpones
+//! large writes, and makes the small ones first. New connections and uploads are read after the other connections, as
+//! far as the [`ReadQueues`] allow. Commands that take long are spread over several turns, too.
 //!
 //! Between the steps of a turn, `carry_out` runs the commands and callbacks that handlers have caused meanwhile. A
 //! worker with nothing to do may *spin*: it polls for a short time before it sleeps.
@@ -29,7 +29,6 @@ use std::time::{Duration, Instant};
 use tokio::time::Sleep;
 
 use crate::clock;
-use crate::config::MAX_SPIN;
 use crate::connection::deadlines::{DeadlineQueue, Tick};
 use crate::connection::life::EndAction;
 use crate::connection::turn_state::TurnState;
@@ -147,7 +146,7 @@ impl EventLoop {
         self.turn.poller.start()?;
         let mut events = Events::with_capacity(EVENTS_PER_TURN);
         let mut alarm = Box::pin(tokio::time::sleep(Duration::ZERO));
-        let mut spin = Spin::new(self.handshakes.server.config.spin.min(MAX_SPIN));
+        let mut spin = Spin::new(self.handshakes.server.config.spin);
         // Publish once before the first event, so that all metrics exist.
         self.publisher.publish(&mut self.turn);
         write_at_exit(&self.inbox);

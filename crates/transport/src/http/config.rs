@@ -28,32 +28,24 @@ const GROWN_WINDOW_BYTES: u32 = 1 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Http2Config {
-    /// Whether the server accepts HTTP/2. Default: yes. If not, it responds to HTTP/2 with 505.
-    pub is_enabled: bool,
-    /// Whether clients may open WebSockets over HTTP/2 (RFC 8441). Default: yes. The server announces this in its
-    /// SETTINGS, and browsers then open all WebSockets to an origin on one connection. If not, an extended CONNECT is a
-    /// malformed request.
-    pub has_websockets: bool,
-    /// How many requests and WebSockets one connection may have open at once. Default: 256, because a browser opens up
-    /// to 255 WebSockets to one host, all on the same connection. Beyond it the server refuses the stream.
-    pub max_concurrent_streams: u32,
-    /// How many bytes a client may send on one stream before the server has read them. Default: 256 KiB. A client
-    /// can upload at most this much in each round trip. If it sends more, the server closes the connection.
-    ///
-    /// A window of the default size grows to 1 MiB when a mount or an `axum::Router` reads an upload faster than it
-    /// arrives, unless half of the input budget is in use. A window of any other size never grows.
-    ///
-    /// Unread input counts in the input budget. The window of the connection has space for all its streams, so a paused
-    /// WebSocket does not block the others.
-    pub stream_window_bytes: u32,
-    /// How often the server sends an HTTP/2 PING. Default: 30 s.
-    pub keep_alive_interval: Duration,
-    /// How long the client may take to answer the PING. Default: 30 s. Beyond it the server closes the connection with
-    /// all its WebSockets. The time starts again while the client is still reading earlier output.
-    pub keep_alive_timeout: Duration,
+    pub(crate) is_enabled: bool,
+    pub(crate) has_websockets: bool,
+    pub(crate) max_concurrent_streams: u32,
+    stream_window: StreamWindow,
+    pub(crate) keep_alive_interval: Duration,
+    pub(crate) keep_alive_timeout: Duration,
     /// If no request or WebSocket has been open for this time, the server closes the connection (GOAWAY). Default:
     /// 620 s. A WebSocket counts as open even if it is silent.
     pub idle_timeout: Duration,
+}
+
+/// How much a client may send on one stream before the server has read it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum StreamWindow {
+    /// Begins with `DEFAULT_WINDOW_BYTES`, and grows to `GROWN_WINDOW_BYTES` for a fast upload.
+    Growing,
+    /// Always has this many bytes.
+    Fixed(u32),
 }
 
 impl Default for Http2Config {
@@ -62,7 +54,7 @@ impl Default for Http2Config {
             is_enabled: true,
             has_websockets: true,
             max_concurrent_streams: DEFAULT_STREAMS,
-            stream_window_bytes: DEFAULT_WINDOW_BYTES,
+            stream_window: StreamWindow::Growing,
             keep_alive_interval: Duration::from_secs(30),
             keep_alive_timeout: Duration::from_secs(30),
             idle_timeout: IDLE_TIMEOUT,
@@ -72,16 +64,32 @@ impl Default for Http2Config {
 
 impl Http2Config {
     setters! {
-        /// Sets whether the server accepts HTTP/2.
+        /// Sets whether the server accepts HTTP/2. Default: yes. If not, it responds to HTTP/2 with 505.
         fn with_enabled(is_enabled: bool);
-        /// Sets whether clients may open WebSockets over HTTP/2.
+        /// Sets whether clients may open WebSockets over HTTP/2 (RFC 8441). Default: yes. The server announces this in
+        /// its SETTINGS, and browsers then open all WebSockets to an origin on one connection. If not, an extended
+        /// CONNECT is a malformed request.
         fn with_websockets(has_websockets: bool);
-        /// Sets how many requests and WebSockets one connection may have open at once.
+        /// Sets how many requests and WebSockets one connection may have open at once. Default: 256, because a browser
+        /// opens up to 255 WebSockets to one host, all on the same connection. Beyond it the server refuses the stream.
         fn with_max_concurrent_streams(max_concurrent_streams: u32);
-        /// Sets how many bytes a client may send on one stream before the server has read them.
-        fn with_stream_window_bytes(stream_window_bytes: u32);
-        /// Sets how often the server sends a PING, and how long the client may take to answer it.
+        /// Sets how often the server sends a PING, and how long the client may take to answer it. Default: 30 s each.
+        /// Without an answer, the server closes the connection with all its WebSockets. The time starts again while the
+        /// client is still reading earlier output.
         fn with_keep_alive(keep_alive_interval: Duration, keep_alive_timeout: Duration);
+    }
+
+    /// Sets a fixed window: how many bytes a client may send on one stream before the server has read them. A client
+    /// can upload at most this much in each round trip. If it sends more, the server closes the connection.
+    ///
+    /// By default, the window begins with 256 KiB. It grows to 1 MiB when a mount or an `axum::Router` reads an upload
+    /// faster than it arrives, unless half of the input budget is in use.
+    ///
+    /// Unread input counts in the input budget. The window of the connection has space for all its streams, so a paused
+    /// WebSocket does not block the others.
+    #[must_use]
+    pub fn with_stream_window_bytes(self, stream_window_bytes: u32) -> Self {
+        Self { stream_window: StreamWindow::Fixed(stream_window_bytes), ..self }
     }
 
     /// Sets the time without requests and WebSockets after which the server closes the connection; `None` for no limit.
@@ -90,16 +98,27 @@ impl Http2Config {
         Self { idle_timeout: idle_timeout.into().unwrap_or(Duration::MAX), ..self }
     }
 
+    /// The window with which a stream begins.
+    pub(crate) fn stream_window_bytes(self) -> u32 {
+        match self.stream_window {
+            StreamWindow::Growing => DEFAULT_WINDOW_BYTES,
+            StreamWindow::Fixed(bytes) => bytes,
+        }
+    }
+
     /// The sum of all stream windows, and half as much again, because `h2` sends no update until a third of a window is
     /// read. `h2` also derives from this how many small frames may wait, so fewer streams do not lower it.
     pub(crate) fn connection_window_bytes(self) -> u32 {
-        let sum = self.stream_window_bytes.saturating_mul(self.max_concurrent_streams.max(DEFAULT_STREAMS));
+        let sum = self.stream_window_bytes().saturating_mul(self.max_concurrent_streams.max(DEFAULT_STREAMS));
         sum.saturating_add(sum / 2).clamp(FIRST_WINDOW_BYTES, MAX_WINDOW_BYTES)
     }
 
     pub(crate) fn intake_limits(self) -> IntakeLimits {
-        let window_bytes = self.stream_window_bytes;
-        let growth_bytes = if window_bytes == DEFAULT_WINDOW_BYTES { GROWN_WINDOW_BYTES - window_bytes } else { 0 };
+        let window_bytes = self.stream_window_bytes();
+        let growth_bytes = match self.stream_window {
+            StreamWindow::Growing => GROWN_WINDOW_BYTES - window_bytes,
+            StreamWindow::Fixed(_) => 0,
+        };
         let space_bytes = MAX_WINDOW_BYTES - self.connection_window_bytes();
         IntakeLimits {
             window_bytes,

@@ -53,7 +53,7 @@ const NOT_UPGRADABLE: &str = "WebSocketUpgrade expected a request from a connect
 /// a handshake over HTTP/2 is not a GET.
 ///
 /// The server's connection limits, drain, statistics and observer apply as they do to a mount.
-/// [`Config::handshake_timeout`](crate::Config::handshake_timeout) does not limit your axum handler.
+/// The [handshake timeout](crate::Config::with_handshake_timeout) does not limit your axum handler.
 #[must_use = "call `on_upgrade`, and return its response"]
 pub struct WebSocketUpgrade {
     routed: Arc<RoutedUpgrade>,

@@ -218,7 +218,7 @@ pub(super) fn builder(
         .timer(timer)
         .max_concurrent_streams(config.max_concurrent_streams)
         .max_send_buf_size(MAX_UNSENT_BYTES as usize)
-        .initial_stream_window_size(config.stream_window_bytes)
+        .initial_stream_window_size(config.stream_window_bytes())
         .initial_connection_window_size(config.connection_window_bytes())
         .max_header_list_size(u32::try_from(max_head_bytes).unwrap_or(u32::MAX))
         .keep_alive_interval(config.keep_alive_interval)

@@ -21,11 +21,11 @@ use crate::worker::workers::Workers;
 #[non_exhaustive]
 pub enum OpenError {
     /// The server has reached [`Config::max_connections`](crate::Config::max_connections), or has no
-    /// [memory](crate::Config::memory_bytes) for another client.
+    /// [memory](crate::Config::with_memory_bytes) for another client.
     #[error("the server cannot take another connection")]
     Full,
     /// The client's address has reached
-    /// [`Config::max_connections_per_address`](crate::Config::max_connections_per_address).
+    /// its [connection limit](crate::Config::with_max_connections_per_address).
     #[error("too many connections from this address")]
     TooMany,
     /// The worker has ended.

@@ -107,7 +107,7 @@ pub enum BodyError {
     /// The client closed the connection, or sent invalid HTTP.
     #[error("the body could not be read: {0}")]
     Broken(#[source] BoxError),
-    /// The server's [input budget](crate::Config::memory_bytes) had no space for the body in time, or the body
+    /// The server's [input budget](crate::Config::with_memory_bytes) had no space for the body in time, or the body
     /// arrived very slowly while others waited for that space.
     #[error("the server has no memory for the body now; try again later")]
     Busy,

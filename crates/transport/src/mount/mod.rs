@@ -140,7 +140,7 @@ pub enum Answer {
     /// Sends this response, and opens no WebSocket. The connection may be closed after it.
     Respond(http::Response<Bytes>),
     /// Waits for the answer in a task. If it takes longer than
-    /// [`Config::handshake_timeout`](crate::Config::handshake_timeout), the server responds with 503.
+    /// the [handshake timeout](crate::Config::with_handshake_timeout), the server responds with 503.
     Later(Pin<Box<dyn Future<Output = Answer> + Send>>),
 }
 

@@ -68,7 +68,7 @@ impl Request {
     }
 
     /// The extensions that the client offers, in its order of preference (RFC 6455 §9.1). The server handles
-    /// permessage-deflate itself, see [`SocketOptions::deflate`](crate::SocketOptions::deflate).
+    /// permessage-deflate itself, see [`SocketOptions::with_deflate`](crate::SocketOptions::with_deflate).
     pub fn extensions(&self) -> impl Iterator<Item = Extension<'_>> {
         offered_extensions(&self.head.headers)
     }

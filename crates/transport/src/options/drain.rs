@@ -8,22 +8,12 @@ use crate::id::WorkerId;
 
 /// How a server closes its connections when it drains, see [`Running::drain`](crate::Running::drain).
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Drain {
-    /// The close code. Default: 1012 (service restart), after which clients reconnect.
-    pub code: CloseCode,
-    /// The reason in the Close, at most 123 bytes. Default: none.
-    pub reason: String,
-    /// How many connections are closed at once, over all workers. Default: 100. This limits how many clients reconnect
-    /// at the same time.
-    pub batch: usize,
-    /// The average time between two batches. Default: 100 ms. Each time is random, from 0.5 to 1.5 times this value.
-    pub interval: Duration,
-    /// How long the whole drain may take. Default: 30 s. After half of this time, the server closes all remaining
-    /// connections at once, including the loops that still take input from before the drain. After three quarters, it ends the handlers of peers that have not answered. At the end, it
-    /// drops the connections that are left, cancels unfinished [tasks](crate::workers::TaskGuard), and logs their number.
-    /// An endpoint with an adapter may then take 1 s more, to [send its last broadcasts](crate::Running::drain).
-    pub within: Duration,
+    pub(crate) code: CloseCode,
+    pub(crate) reason: String,
+    pub(crate) batch: usize,
+    pub(crate) interval: Duration,
+    pub(crate) within: Duration,
 }
 
 impl Default for Drain {
@@ -39,6 +29,12 @@ impl Default for Drain {
 }
 
 impl Drain {
+    /// How long the whole drain may take.
+    #[must_use]
+    pub fn within(&self) -> Duration {
+        self.within
+    }
+
     /// How many of `total` connections to close at once, if the [`Drainer`] lets the server enlarge its batches so that
     /// the drain ends in time.
     pub(crate) fn grown_batch(&self, total: usize) -> usize {
@@ -60,28 +56,31 @@ impl Drain {
     }
 
     setters! {
-        /// Sets the close code and its reason.
+        /// Sets the close code, and a reason of at most 123 bytes. Default: 1012 (service restart), after which clients
+        /// reconnect, and no reason.
         fn with_code(code: CloseCode, reason: &str);
-        /// Sets how many connections are closed at once, and the average time between two batches.
+        /// Sets how many connections are closed at once over all workers, and the average time between two batches.
+        /// Default: 100 connections every 100 ms. This limits how many clients reconnect at the same time. Each pause
+        /// is random, from 0.5 to 1.5 times `interval`.
         fn with_batches(batch: usize, interval: Duration);
-        /// Sets how long the whole drain may take.
+        /// Sets how long the whole drain may take. Default: 30 s. After half of this time, the server closes all
+        /// remaining connections at once, including the loops that still take input from before the drain. After three
+        /// quarters, it ends the handlers of peers that have not answered. At the end, it drops the connections that
+        /// are left, cancels unfinished [tasks](crate::workers::TaskGuard), and logs their number. An endpoint with an
+        /// adapter may then take 1 s more, to [send its last broadcasts](crate::Running::drain).
         fn with_within(within: Duration);
     }
 }
 
 /// Decides how the connections of a mount are closed when the server [drains](crate::Running::drain). Mounts that share
 /// one value form a group, whose connections are closed together.
-///
-/// A socket with channels takes another type, `wingbeat::channels::Drainer`, in its `MountOptions`.
 pub trait Drainer: Send + Sync + std::fmt::Debug {
     /// Returns how to close the group's connections. Each worker calls this once, when the drain begins. `asked` is the
     /// value that was passed to `drain`. The returned [`within`](Drain::within) applies only if it is shorter than
-    /// `asked.within`. `None` closes all connections of the group at once, with 1001.
+    /// that of `asked`. `None` closes all connections of the group at once, with 1001.
     fn plan(&self, asked: &Drain) -> Option<Drain>;
 
-    /// Whether the server enlarges the batches so that all connections are closed in the first half of the drain. Only
-    /// for the crate `wingbeat-channels`: it may change in any release.
-    #[doc(hidden)]
+    /// Whether the server enlarges the batches so that all connections are closed in the first half of the drain.
     fn has_growing_batches(&self) -> bool {
         false
     }
@@ -91,7 +90,7 @@ pub trait Drainer: Send + Sync + std::fmt::Debug {
     fn handle_round(&self, round: &DrainRound) {}
 }
 
-/// A batch that a worker has closed, see [`Drainer`].
+/// A batch of connections that a worker has closed in a drain. The observer of a channel endpoint gets it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DrainRound {
@@ -99,7 +98,7 @@ pub struct DrainRound {
     pub worker: WorkerId,
     /// The number of connections in the batch.
     pub count: usize,
-    /// The number of this group's connections on the worker when the drain began. If the worker has closed more than
+    /// The number of the mount's connections on the worker when the drain began. If the worker has closed more than
     /// that so far, this is the number of closed connections.
     pub total: usize,
     /// The number of the batch, from 1.

@@ -9,17 +9,10 @@ use std::time::Duration;
 /// open while the peer still reads queued data, and while the application has [paused](crate::Context::pause) reading
 /// and there is unread input. This option takes some hundred bytes per connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct KeepAlive {
-    /// After how much silence the server sends a Ping. Default: 30 s.
-    pub interval: Duration,
-    /// How long the peer may take after a Ping to send anything. Default: 20 s. Beyond it the server sends a Close with
-    /// [`SocketOptions::idle_close`](crate::SocketOptions::idle_close), and ends the connection without waiting for an
-    /// answer. The cause is [`Cause::Idle`](crate::Cause::Idle).
-    pub timeout: Duration,
-    /// Whether the server also sends a Ping each `interval` to peers that are not silent, to keep
-    /// [`Context::rtt`](crate::Context::rtt) up to date. Default: no.
-    pub when_busy: bool,
+    pub(crate) interval: Duration,
+    pub(crate) timeout: Duration,
+    pub(crate) when_busy: bool,
 }
 
 impl Default for KeepAlive {
@@ -30,13 +23,18 @@ impl Default for KeepAlive {
 
 impl KeepAlive {
     /// Sends a Ping after `interval` of silence, and closes the connection if the peer then sends nothing for
-    /// `timeout`.
+    /// `timeout`. `Default` has 30 s and 20 s.
+    ///
+    /// At the timeout, the server sends a Close with the [code for a silent
+    /// peer](crate::SocketOptions::with_idle_close), and ends the connection without waiting for an answer. The cause
+    /// is [`Cause::Idle`](crate::Cause::Idle).
     #[must_use]
     pub fn new(interval: Duration, timeout: Duration) -> Self {
         Self { interval, timeout, ..Self::default() }
     }
 
-    /// Sets whether the server also sends Pings to peers that are not silent.
+    /// Sets whether the server also sends a Ping each `interval` to peers that are not silent, to keep
+    /// [`Context::rtt`](crate::Context::rtt) up to date. Default: no.
     #[must_use]
     pub fn with_when_busy(self, when_busy: bool) -> Self {
         Self { when_busy, ..self }

@@ -4,7 +4,7 @@
 //! Both become a [`DropPolicy`], which the output queue applies.
 
 /// What happens to a message if the peer does not read and its output queue is full, see
-/// [`SocketOptions::max_output_bytes`](crate::SocketOptions::max_output_bytes).
+/// [`SocketOptions::with_max_output`](crate::SocketOptions::with_max_output).
 ///
 /// The server drops a message only if none of it is written yet, and only if it comes from outside of the connection's
 /// handler: from [`Turn::send_to`](crate::workers::Turn::send_to), [`Turn::send_many`](crate::workers::Turn::send_many) and
@@ -28,7 +28,7 @@ pub enum WhenFull {
 /// [`Turn::send_many_shed`](crate::workers::Turn::send_many_shed).
 ///
 /// The server drops a message only if none of it is written yet. These limits apply to each group of a connection.
-/// [`SocketOptions::max_output_bytes`](crate::SocketOptions::max_output_bytes) and `max_output_messages` apply to the
+/// The limits of [`SocketOptions::with_max_output`](crate::SocketOptions::with_max_output) apply to the
 /// connection as a whole. If these leave no space for a new message, the server drops messages of any group, first
 /// those that have waited longest. If the new message itself has [`WhenShed::DropNewest`], it is dropped instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

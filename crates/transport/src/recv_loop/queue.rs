@@ -41,9 +41,10 @@ pub enum Incoming {
     /// A complete message.
     Message(OwnedMessage),
     /// A part of a message, instead of complete messages; see
-    /// [`SocketOptions::has_fragments`](crate::SocketOptions::has_fragments).
+    /// [`SocketOptions::with_fragments`](crate::SocketOptions::with_fragments).
     Fragment(Fragment<'static>),
-    /// A text that was not checked to be UTF-8; see [`SocketOptions::checks_text`](crate::SocketOptions::checks_text).
+    /// A text that was not checked to be UTF-8; see
+    /// [`SocketOptions::with_checked_text`](crate::SocketOptions::with_checked_text).
     UncheckedText(Vec<u8>),
     /// A Ping, which the server has already answered; see
     /// [`SocketOptions::has_control_frames`](crate::SocketOptions::has_control_frames).

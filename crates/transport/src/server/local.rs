@@ -32,7 +32,7 @@ pub struct LocalWorker(Pin<Box<dyn Future<Output = std::io::Result<()>>>>);
 impl Server {
     /// Makes a server with one worker and no listener. The worker runs only while the returned [`LocalWorker`] is
     /// polled. Open connections with [`Running::connect`] or [`Workers::open`](crate::workers::Workers::open).
-    /// [`Config::threads`](crate::Config::threads) is ignored.
+    /// [`Config::with_threads`](crate::Config::with_threads) is ignored.
     ///
     /// # Errors
     /// A path cannot be mounted, or the system has no file descriptor left.

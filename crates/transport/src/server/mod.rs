@@ -160,7 +160,7 @@ impl Server {
     }
 
     /// Like [`handler`](Self::handler), with an asynchronous `open`, which runs as a task. If it does not finish within
-    /// [`Config::handshake_timeout`], the server responds with 503.
+    /// the [handshake timeout](Config::with_handshake_timeout), the server responds with 503.
     ///
     /// ```
     /// use wingbeat_transport::mount::{Request, StatusCode, refuse};
@@ -258,7 +258,7 @@ impl Server {
         // If the kernel spreads the connections, each worker gets its own set of acceptors. Otherwise the only set goes
         // to a `Distributor`, and the workers get empty ones.
         let is_balanced = system::balances_listeners();
-        let sets = if is_balanced { self.config.threads.max(1) } else { 1 };
+        let sets = if is_balanced { self.config.threads } else { 1 };
         let (mut acceptors, local_addrs) = bind_all(&self.config, &listeners, sets)?;
         let distributed = acceptors.pop_if(|set| !is_balanced && !set.is_empty());
         let acceptors = acceptors.into_iter().chain(std::iter::repeat_with(Vec::new));
@@ -307,7 +307,7 @@ impl Server {
         }
         let config = self.config;
         let (inboxes, receivers): (_, Vec<_>) =
-            (0..config.threads.max(1)).map(|_| Inbox::new(config.max_inbox_commands, &self.memory)).unzip();
+            (0..config.threads).map(|_| Inbox::new(config.max_inbox_commands, &self.memory)).unzip();
         let exempts_private = config.exempts_private_addresses;
         let quota = ConnectionQuota::within(
             self.memory.clone(),

@@ -65,14 +65,14 @@ impl Running {
         self.local_addrs.first().copied().unwrap_or_else(|| SocketAddr::from(([0, 0, 0, 0], 0)))
     }
 
-    /// The TCP addresses that the server listens on, in the order of [`Config::listeners`](crate::Config::listeners).
+    /// The TCP addresses that the server listens on, in the order of its [listeners](crate::Config::with_listener).
     #[must_use]
     pub fn local_addrs(&self) -> &[SocketAddr] {
         &self.local_addrs
     }
 
     /// All addresses that the server listens on, including Unix sockets, in the order of
-    /// [`Config::listeners`](crate::Config::listeners).
+    /// its [listeners](crate::Config::with_listener).
     #[must_use]
     pub fn addresses(&self) -> Vec<ListenAddress> {
         let mut local_addrs = self.local_addrs.iter();

@@ -196,7 +196,7 @@ impl SimulatedClient {
             requests,
             streams,
             first_window_bytes: FIRST_WINDOW_BYTES,
-            announced_window_bytes: Some(config.stream_window_bytes),
+            announced_window_bytes: Some(config.stream_window_bytes()),
             uploads: Vec::new(),
         };
         client.exchange(&[PREFACE, &encode(SETTINGS, 0, CONNECTION, b"")].concat()).await;

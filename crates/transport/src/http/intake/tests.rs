@@ -167,7 +167,7 @@ async fn serve_mirror(io: tokio::io::DuplexStream, config: Http2Config, seed: u6
         }
     });
     let mut builder = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
-    builder.initial_stream_window_size(config.stream_window_bytes);
+    builder.initial_stream_window_size(config.stream_window_bytes());
     builder.initial_connection_window_size(config.connection_window_bytes());
     let _ = builder.serve_connection(TokioIo::new(io), service).await;
 }
