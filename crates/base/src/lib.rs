@@ -36,7 +36,6 @@ mod sentence;
 pub mod setting;
 #[cfg(feature = "runtime")]
 pub mod text;
-mod unwind_safe;
 
 #[cfg(feature = "runtime")]
 pub use expiry_time::ExpiryTime;

@@ -38,8 +38,6 @@ pub struct ConnectionHandle {
     pub(crate) inbox: Inbox,
 }
 
-wingbeat_base::unwind_safe!(ConnectionHandle);
-
 impl ConnectionHandle {
     /// The connection's id.
     #[must_use]

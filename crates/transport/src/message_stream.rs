@@ -46,8 +46,6 @@ pub struct MessageStream {
     has_begun: bool,
 }
 
-wingbeat_base::unwind_safe!(MessageStream);
-
 impl MessageStream {
     /// Sends the next fragment, and waits until the output queue has space for another. So a message of any size needs
     /// only the memory of one fragment and of the output queue. Fragments of a text must not split a character.

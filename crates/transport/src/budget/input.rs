@@ -44,8 +44,6 @@ pub struct InputCharge {
     bytes: usize,
 }
 
-wingbeat_base::unwind_safe!(InputCharge);
-
 impl InputBudgets {
     pub(crate) fn new(memory: &ServerMemory) -> Self {
         let new_budget = |is_for_backend| {

@@ -8,7 +8,6 @@
 
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
-use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -88,7 +87,7 @@ impl Server {
             RequestSource { peer_addr: None, scheme: Scheme::HTTP, listener: None, reserve_cause: None, worker: None };
         let server = running.server.clone();
         let hold = ServiceHold::new(&server);
-        running.workers.hold = Some(Arc::new(AssertUnwindSafe(Box::new(hold))));
+        running.workers.hold = Some(Arc::new(hold));
         let workers = running.workers.clone();
         Ok((Mounted { server, workers, paths, next: Arc::default(), stopped, source }, running))
     }

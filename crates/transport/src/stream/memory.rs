@@ -56,7 +56,5 @@ pub fn memory(limits: MemoryLimits) -> (MemoryStream, MemoryClient) {
     (MemoryStream(shared.clone()), MemoryClient(shared))
 }
 
-wingbeat_base::unwind_safe!(MemoryClient, MemoryStream);
-
 #[cfg(test)]
 mod tests;

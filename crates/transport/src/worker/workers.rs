@@ -1,6 +1,5 @@
 //! The handle through which any thread reaches the workers of a server.
 
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use tokio::sync::watch;
@@ -25,11 +24,9 @@ pub struct Workers {
     inboxes: Arc<[Inbox]>,
     quota: Arc<ConnectionQuota>,
     budgets: Arc<InputBudgets>,
-    /// With tokio's feature `parking_lot`, the sender is not unwind-safe. `AssertUnwindSafe` keeps `Workers` usable in
-    /// `catch_unwind`.
-    pub(crate) closing: Arc<AssertUnwindSafe<watch::Sender<ClosingProgress>>>,
+    pub(crate) closing: Arc<watch::Sender<ClosingProgress>>,
     /// The `ServiceHold`, if this handle keeps the workers of a service running. It is only ever dropped.
-    pub(crate) hold: Option<Arc<AssertUnwindSafe<Box<dyn std::fmt::Debug + Send + Sync>>>>,
+    pub(crate) hold: Option<Arc<dyn std::fmt::Debug + Send + Sync>>,
 }
 
 /// How far a shutdown has come.
@@ -43,16 +40,14 @@ pub(crate) struct ClosingProgress {
     pub(crate) by: Option<std::time::Instant>,
 }
 
-wingbeat_base::unwind_safe!(Workers);
-
 impl Workers {
     pub(crate) fn new(inboxes: Vec<Inbox>, quota: ConnectionQuota) -> Self {
         Self {
-            closing: Arc::new(AssertUnwindSafe(watch::Sender::new(ClosingProgress {
+            closing: Arc::new(watch::Sender::new(ClosingProgress {
                 serving: inboxes.len(),
                 has_spread: false,
                 by: None,
-            }))),
+            })),
             inboxes: inboxes.into(),
             budgets: Arc::new(InputBudgets::new(quota.memory())),
             quota: Arc::new(quota),
