@@ -1,8 +1,10 @@
 //! IP networks, which name trusted proxies. This file does no IO.
 
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
+
+use ipnet::IpNet;
 
 /// A network such as `10.0.0.0/8`, `fd00::/8` or the single address `127.0.0.1`.
 ///
@@ -14,29 +16,20 @@ use std::str::FromStr;
 /// # Ok::<(), wingbeat_transport::listen::NetworkError>(())
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Network {
-    address: IpAddr,
-    prefix: u8,
-}
+pub struct Network(IpNet);
 
 impl Network {
     /// The loopback addresses: `127.0.0.0/8` and `::1`.
     #[must_use]
     pub fn loopback() -> [Self; 2] {
-        let network = |address, prefix| Self { address, prefix };
-        [network(IpAddr::from([127, 0, 0, 0]), 8), network(IpAddr::from(std::net::Ipv6Addr::LOCALHOST), 128)]
+        [Self(IpNet::new_assert(Ipv4Addr::LOCALHOST.into(), 8).trunc()), IpAddr::V6(Ipv6Addr::LOCALHOST).into()]
     }
 
     /// Whether the network contains `address`. An IPv4-mapped IPv6 address (`::ffff:10.0.0.1`) counts as the IPv4
     /// address.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
-        let (difference, bits) = match (self.address, address.to_canonical()) {
-            (IpAddr::V4(network), IpAddr::V4(address)) => (u128::from(network.to_bits() ^ address.to_bits()), 32),
-            (IpAddr::V6(network), IpAddr::V6(address)) => (network.to_bits() ^ address.to_bits(), 128),
-            _ => return false,
-        };
-        difference.checked_shr(bits - u32::from(self.prefix)).unwrap_or(0) == 0
+        self.0.contains(&address.to_canonical())
     }
 }
 
@@ -49,34 +42,22 @@ impl FromStr for Network {
     type Err = NetworkError;
 
     fn from_str(text: &str) -> Result<Self, NetworkError> {
-        let fail = || NetworkError(text.to_owned());
-        let (address, prefix) = match text.split_once('/') {
-            Some((address, prefix)) => (address, Some(prefix)),
-            None => (text, None),
-        };
-        let address: IpAddr = address.parse().map_err(|_| fail())?;
-        let address_bits = if address.is_ipv4() { 32 } else { 128 };
-        let prefix = match prefix {
-            Some(prefix) => prefix.parse().map_err(|_| fail())?,
-            None => address_bits,
-        };
-        if prefix > address_bits {
-            return Err(fail());
+        if let Ok(address) = text.parse::<IpAddr>() {
+            return Ok(address.into());
         }
-        Ok(Self { address, prefix })
+        text.parse().map(Self).map_err(|_| NetworkError(text.to_owned()))
     }
 }
 
 impl From<IpAddr> for Network {
     fn from(address: IpAddr) -> Self {
-        let address = address.to_canonical();
-        Self { address, prefix: if address.is_ipv4() { 32 } else { 128 } }
+        Self(address.to_canonical().into())
     }
 }
 
 impl fmt::Display for Network {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.address, self.prefix)
+        self.0.fmt(f)
     }
 }
 
@@ -109,6 +90,9 @@ mod tests {
         check("fd00::/8", &["fd12::1"], &["fe80::1", "10.0.0.1"]);
         check("::/0", &["2001:db8::1"], &["10.0.0.1", "::ffff:10.0.0.1"]);
         check("::1", &["::1"], &["::2"]);
+        check("10.1.2.3/8", &["10.0.0.1"], &["11.1.2.3"]);
+        check("::ffff:10.0.0.1", &["10.0.0.1", "::ffff:10.0.0.1"], &["10.0.0.2"]);
+        assert_eq!(Network::loopback().map(|network| network.to_string()), ["127.0.0.0/8", "::1/128"]);
     }
 
     #[test]
