@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 pub use crate::budget::{ClientCharge, InputCharge, Newcomer, QueueAccount, QueueCharge, ServerMemory};
 pub use crate::http::endless::note_endless_wait;
-use crate::in_memory::MemoryClient;
-use crate::mount::Request;
+use crate::in_memory::{MemoryClient, MemoryStream};
 pub use crate::mount::refusal::refuse_for_now;
+use crate::mount::{Request, Upgrade};
 use crate::observer::Redaction;
 pub use crate::observer::limits::{count_limit, note_limit};
 pub use crate::observer::redaction::has_url_credentials;
@@ -19,8 +19,8 @@ use crate::worker::command::Command;
 use crate::worker::held_output::Holds;
 pub use crate::worker::own_task::OwnTask;
 use crate::worker::watchdog::WorkerActivity;
-use crate::workers::{Turn, WorkerId, Workers};
-use crate::{ConnectionHandle, Context, EncodedMessage, SendError, Server, SocketOptions};
+use crate::workers::{OpenError, Turn, WorkerId, Workers};
+use crate::{ConnectionHandle, Context, EncodedMessage, Handler, SendError, Server, SocketOptions};
 
 #[doc(hidden)]
 impl Context<'_> {
@@ -43,7 +43,7 @@ impl Context<'_> {
     #[must_use]
     pub fn waiting_bytes(&self) -> usize {
         let connection = self.connection_ref();
-        connection.output.len() + connection.stream.long_poll().map_or(0, crate::in_memory::MemoryStream::waiting_bytes)
+        connection.output.len() + connection.stream.long_poll().map_or(0, MemoryStream::waiting_bytes)
     }
 
     /// For `wingbeat-channels`: sets whether the server sends Pings to a silent client, whose Pongs then keep the
@@ -161,6 +161,35 @@ impl Request {
     #[must_use]
     pub fn worker(&self) -> Option<WorkerId> {
         self.worker
+    }
+
+    /// Checks whether [`open_in_memory`](Self::open_in_memory) would accept a connection of this client now. Call this
+    /// first, so that a client beyond a limit causes no other work.
+    ///
+    /// # Errors
+    /// A connection limit is reached.
+    pub fn check_limits(&self) -> Result<(), OpenError> {
+        if !self.workers.quota().admits(Newcomer::Client) {
+            return Err(OpenError::Full);
+        }
+        self.workers.take_permit(self.counted_for).map(drop)
+    }
+
+    /// Opens the connection behind this client's long-poll session or stream of server-sent events. It has the client's
+    /// address, and counts towards the limit of that address.
+    ///
+    /// # Errors
+    /// A connection limit is reached, or the worker has ended.
+    pub fn open_in_memory(
+        &self,
+        worker: WorkerId,
+        handler: Box<dyn Handler>,
+        options: Arc<SocketOptions>,
+        stream: MemoryStream,
+    ) -> Result<(), OpenError> {
+        let mut upgrade = Upgrade::without_handshake(handler, options);
+        upgrade.client = (self.peer_addr, self.counted_for);
+        self.workers.open_polled(worker, upgrade, stream.into_polled())
     }
 }
 

@@ -30,7 +30,7 @@ use crate::mount::request::RequestSource;
 use crate::mount::{AnyMount, Mount, PathParams, Request, Upgrade};
 use crate::observer::RequestHead;
 use crate::server::state::ServerState;
-use crate::stream::{AsyncStream, ForeignInput, Http2Input, PolledStream, Stream};
+use crate::stream::{AsyncStream, ForeignInput, Http2Input, PolledIo, PolledStream, Stream};
 use crate::system::{LocalStream, Socket};
 
 /// The HTTP response of a mount, in the form that hyper gets.
@@ -315,7 +315,8 @@ fn take_out(
         Ok((stream, early)) => return Ok((Stream::Plain(Socket::local(stream)?), early)),
         Err(upgraded) => upgraded,
     };
-    Ok((Stream::Polled(Box::new(PolledStream::new(TokioIo::new(upgraded), peer_addr, http2))), Vec::new()))
+    let io = PolledIo::Upgraded(TokioIo::new(upgraded));
+    Ok((Stream::Polled(Box::new(PolledStream::new(io, peer_addr, http2))), Vec::new()))
 }
 
 /// Takes out a tokio socket, with or without the wrapper that hyper-util puts around it. The unused input is copied,

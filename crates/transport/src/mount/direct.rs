@@ -6,14 +6,13 @@ use std::sync::Arc;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::budget::Newcomer;
 use crate::connection::quota::{ConnectionPermit, QuotaExceeded};
 use crate::event_loop::opening::Adoption;
 use crate::handler::Handler;
 use crate::id::WorkerId;
-use crate::mount::{Request, Upgrade};
+use crate::mount::Upgrade;
 use crate::options::SocketOptions;
-use crate::stream::{PolledStream, Stream};
+use crate::stream::{PolledIo, PolledStream, Stream};
 use crate::worker::workers::Workers;
 
 /// The connection was not opened, and its handler was not called.
@@ -41,28 +40,9 @@ impl Upgrade {
         let response = http::Response::new(());
         Self { response, handler, options, deflate: None, request_head: None, client: (None, None) }
     }
-
-    /// Takes the client's address from `request`, and counts the connection towards the limit of that address. Use this
-    /// only with [`without_handshake`](Self::without_handshake).
-    #[must_use]
-    pub fn with_client_of(self, request: &Request) -> Self {
-        Self { client: (request.peer_addr, request.counted_for), ..self }
-    }
 }
 
 impl Workers {
-    /// Checks whether [`open`](Self::open) would accept a connection of the client that sent `request` now. Call this
-    /// first, so that a client beyond a limit causes no other work.
-    ///
-    /// # Errors
-    /// A connection limit is reached.
-    pub fn check_limits(&self, request: &Request) -> Result<(), OpenError> {
-        if !self.quota().admits(Newcomer::Client) {
-            return Err(OpenError::Full);
-        }
-        self.take_permit(request.counted_for).map(drop)
-    }
-
     /// Opens a connection in `worker` over `stream`. At the other end there must be a WebSocket client that sends
     /// frames from the first byte on (RFC 6455). The connection counts like any other, with the same limits and
     /// timeouts. Only the worker reads and writes the stream. Input stays in the stream until the worker is ready for
@@ -93,14 +73,18 @@ impl Workers {
         upgrade: Upgrade,
         stream: impl AsyncRead + AsyncWrite + Send + 'static,
     ) -> Result<(), OpenError> {
+        self.open_polled(worker, upgrade, PolledIo::Other(Box::pin(stream)))
+    }
+
+    pub(crate) fn open_polled(&self, worker: WorkerId, upgrade: Upgrade, io: PolledIo) -> Result<(), OpenError> {
         let (peer_addr, counted_for) = upgrade.client;
         let permit = self.take_permit(counted_for)?;
-        let stream = Stream::Polled(Box::new(PolledStream::new(stream, peer_addr, None)));
+        let stream = Stream::Polled(Box::new(PolledStream::new(io, peer_addr, None)));
         let adoption = Adoption { stream, early: Vec::new(), upgrade, peer_addr, permit };
         adoption.post(self, worker, ()).map_err(|_| OpenError::Closed)
     }
 
-    fn take_permit(&self, counted_for: Option<IpAddr>) -> Result<ConnectionPermit, OpenError> {
+    pub(crate) fn take_permit(&self, counted_for: Option<IpAddr>) -> Result<ConnectionPermit, OpenError> {
         self.quota().take_for(counted_for).map_err(|exceeded| match exceeded {
             QuotaExceeded::Server => OpenError::Full,
             QuotaExceeded::Address => OpenError::TooMany,

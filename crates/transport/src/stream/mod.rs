@@ -21,7 +21,7 @@ use std::time::Duration;
 pub(crate) use self::asynchronous::AsyncStream;
 pub(crate) use self::http2::{ForeignInput, Http2Input, HyperRead};
 use self::memory::{MemoryStream, Transfer};
-pub(crate) use self::polled::PolledStream;
+pub(crate) use self::polled::{PolledIo, PolledStream};
 pub(crate) use self::tls::TlsStream;
 use crate::budget::output::OutputLedger;
 use crate::system::{DeliveryProgress, Poller, ReadOutcome, SentBytes, Socket};
@@ -155,21 +155,20 @@ impl Stream {
 
     #[inline]
     pub(crate) fn is_long_poll(&self) -> bool {
-        matches!(self, Self::Polled(stream) if stream.is_long_poll)
+        self.long_poll().is_some()
     }
 
     /// The stream of a long-poll session, if this is one.
+    #[inline]
     pub(crate) fn long_poll(&self) -> Option<&MemoryStream> {
-        match self {
-            Self::Polled(stream) if stream.is_long_poll => stream.in_memory(),
-            _ => None,
-        }
+        let Self::Polled(stream) = self else { return None };
+        let PolledIo::LongPoll(stream) = &stream.io else { return None };
+        Some(stream)
     }
 
     /// Makes the copies of a long-poll session or a stream of server-sent events count in `ledger`.
     pub(crate) fn count_in(&self, ledger: &Arc<OutputLedger>) {
         if let Self::Polled(stream) = self
-            && stream.goes_over_http
             && let Some(in_memory) = stream.in_memory()
         {
             in_memory.count_in(ledger);
@@ -178,7 +177,7 @@ impl Stream {
 
     /// Whether a task of the HTTP server passes the output on to the client, after the worker's turn.
     pub(crate) fn goes_over_http(&self) -> bool {
-        matches!(self, Self::Polled(stream) if stream.goes_over_http)
+        matches!(self, Self::Polled(stream) if !matches!(stream.io, PolledIo::Other(_)))
     }
 
     /// Makes the socket refuse writes while about `bytes` wait to be sent, if the operating system can do that.

@@ -4,7 +4,6 @@
 //! The worker polls such a stream instead of a socket. The stream's waker sends a command to the worker's inbox. So
 //! there is no task in between, and a paused handler delays the WINDOW_UPDATE of its HTTP/2 stream (RFC 8441).
 
-use std::any::Any;
 use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;
@@ -27,13 +26,35 @@ use crate::system::ReadOutcome;
 const MAX_PIECE_BYTES: usize = 16 << 10;
 
 /// A stream that can be polled.
-pub(crate) trait PollableIo: AsyncRead + AsyncWrite + Send + Any {}
+pub(crate) trait PollableIo: AsyncRead + AsyncWrite + Send + 'static {}
 impl<T: AsyncRead + AsyncWrite + Send + 'static> PollableIo for T {}
+
+/// Where a [`PolledStream`] leads.
+pub(crate) enum PolledIo {
+    /// An HTTP/2 stream, or a connection that cannot be taken out of the application's own HTTP server.
+    Upgraded(TokioIo<Upgraded>),
+    /// A long-poll session.
+    LongPoll(MemoryStream),
+    /// A stream of server-sent events.
+    Events(MemoryStream),
+    /// A stream of the application, from `Workers::open`.
+    Other(Pin<Box<dyn PollableIo>>),
+}
+
+impl PolledIo {
+    fn as_mut(&mut self) -> Pin<&mut dyn PollableIo> {
+        match self {
+            Self::Upgraded(io) => Pin::<&mut TokioIo<Upgraded>>::new(io),
+            Self::LongPoll(stream) | Self::Events(stream) => Pin::<&mut MemoryStream>::new(stream),
+            Self::Other(io) => io.as_mut(),
+        }
+    }
+}
 
 /// A stream that the worker cannot register as a socket, such as an HTTP/2 stream. The worker polls it through
 /// `AsyncRead` and `AsyncWrite`.
 pub(crate) struct PolledStream {
-    io: Pin<Box<dyn PollableIo>>,
+    pub(super) io: PolledIo,
     pub(super) peer_addr: Option<SocketAddr>,
     /// Called when the stream is ready.
     pub(super) waker: Waker,
@@ -41,21 +62,14 @@ pub(crate) struct PolledStream {
     pub(super) written: u32,
     /// The written data is not completely flushed.
     pub(super) has_unsent: bool,
-    pub(super) is_long_poll: bool,
-    /// A task of the HTTP server passes the output on to the client, after the worker has written it.
-    pub(super) goes_over_http: bool,
     /// Tracks the waiting input if this is an HTTP/2 stream.
     pub(super) http2: Option<Box<dyn Http2Input>>,
 }
 
 impl PolledStream {
-    pub(crate) fn new(io: impl PollableIo, peer_addr: Option<SocketAddr>, http2: Option<Box<dyn Http2Input>>) -> Self {
-        let any: &dyn Any = &io;
-        let is_long_poll = any.downcast_ref().is_some_and(MemoryStream::is_long_poll);
-        let is_sse = any.downcast_ref().is_some_and(MemoryStream::takes_lines);
-        let goes_over_http = is_long_poll || is_sse || any.is::<TokioIo<Upgraded>>();
+    pub(crate) fn new(io: PolledIo, peer_addr: Option<SocketAddr>, http2: Option<Box<dyn Http2Input>>) -> Self {
         let waker = Waker::noop().clone();
-        Self { io: Box::pin(io), peer_addr, waker, written: 0, has_unsent: false, is_long_poll, goes_over_http, http2 }
+        Self { io, peer_addr, waker, written: 0, has_unsent: false, http2 }
     }
 
     /// Reads until the buffer is full or the stream has no more data. In the second case, the waker is called when more
@@ -113,9 +127,12 @@ impl PolledStream {
         self.poll_output(AsyncWrite::poll_shutdown).is_ready()
     }
 
+    /// The stream of a long-poll session or of server-sent events, if this is one.
     pub(super) fn in_memory(&self) -> Option<&MemoryStream> {
-        let io: &dyn Any = &*self.io;
-        io.downcast_ref()
+        match &self.io {
+            PolledIo::LongPoll(stream) | PolledIo::Events(stream) => Some(stream),
+            PolledIo::Upgraded(_) | PolledIo::Other(_) => None,
+        }
     }
 
     /// Charges the input that waits in an HTTP/2 stream to `budget`. Returns `false` if the budget has refused it: the

@@ -16,6 +16,7 @@ use super::state::{MemoryState, PendingWakers, SCARCE_BYTES, Transfer, change};
 use crate::budget::InputCharge;
 use crate::budget::output::{CopiedOutput, OutputLedger, StoredFrame};
 use crate::clock;
+use crate::stream::PolledIo;
 
 /// The end that a worker reads and writes. If it is dropped, the client's connection is closed.
 #[derive(Debug)]
@@ -28,18 +29,15 @@ impl MemoryStream {
         self.0.lock().transfer.filter(|transfer| clock::now() < transfer.until)
     }
 
-    pub(crate) fn is_long_poll(&self) -> bool {
-        self.0.lock().charges.is_some()
-    }
-
     /// The size of the messages that the client has not taken yet.
     pub(crate) fn waiting_bytes(&self) -> usize {
         self.0.lock().waiting_bytes
     }
 
-    /// Whether this is a stream of server-sent events.
-    pub(crate) fn takes_lines(&self) -> bool {
-        self.0.lock().takes_lines
+    /// Returns this as a stream of server-sent events if its client receives lines, and else as a long-poll session.
+    pub(crate) fn into_polled(self) -> PolledIo {
+        let takes_lines = self.0.lock().takes_lines;
+        if takes_lines { PolledIo::Events(self) } else { PolledIo::LongPoll(self) }
     }
 
     /// Makes the memory of a long-poll session or a stream of server-sent events count in the ledger of its worker.
