@@ -4,13 +4,13 @@
 //! The *backend* is the application's own service that calls this server over HTTP. A *mount* is the code that Wingbeat
 //! runs for a path. Requests for all other paths go to the application's HTTP service.
 
-use std::convert::Infallible;
-use std::future::{pending, poll_fn};
+use std::future::poll_fn;
 use std::net::IpAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
+use http::Version;
 use http::header::{CONNECTION, HeaderValue};
 use http_body_util::Either;
 use hyper::body::Incoming;
@@ -29,13 +29,20 @@ use crate::http::idle_timer::IdleTimer;
 use crate::http::permit::HttpPermit;
 use crate::http::rewound::RewoundStream;
 use crate::http::routed::RoutedUpgrade;
-use crate::http::upgrade::{self, Placement};
+use crate::http::upgrade::{self, MountResponse, Placement};
 use crate::http::{HttpContext, log_end, stopped};
 use crate::mount::http_mount::ResponseBody;
 use crate::mount::request::RequestSource;
 
 /// The response of the application, or of a mount.
 type AnyResponse = http::Response<Either<MaybeEndless<ApplicationBody>, ResponseBody>>;
+
+/// The error that makes hyper stop, so that the server can take the connection and write a streamed response itself.
+/// hyper then neither writes nor closes anything. It gives no error back by value, so the response waits in
+/// [`Http1Connection::fed`].
+#[derive(Debug, thiserror::Error)]
+#[error("the response is streamed without hyper")]
+struct LeavesHyper;
 
 /// The state that the requests of a connection share with the connection's task.
 struct Http1Connection {
@@ -81,19 +88,16 @@ impl Http1Connection {
                 if let Poll::Ready(result) = Pin::new(&mut connection).poll(cx) {
                     return Poll::Ready(result);
                 }
-                if self.fed.lock().is_some() {
-                    return Poll::Ready(Ok(()));
-                }
                 ready!(self.poll_stop(stop_signal.as_mut(), &mut is_first_poll, cx));
                 // The next pass of the loop lets hyper act on the shutdown.
                 Pin::new(&mut connection).graceful_shutdown();
             }
         });
-        log_end(serving.await);
+        let result = serving.await;
 
+        let Some(fed) = self.fed.lock().take() else { return log_end(result) };
         // The server writes a streamed response itself, so it takes the stream out of hyper.
-        if let Some(fed) = self.fed.lock().take()
-            && let Some(permit) = self.permit.lock().take()
+        if let Some(permit) = self.permit.lock().take()
             && let Some(parts) = connection.into_parts()
         {
             fed.spawn(parts.io.into_inner(), permit, self.context.server.config.half_close);
@@ -129,7 +133,7 @@ impl Http1Connection {
     fn answer(
         self: Arc<Self>,
         mut request: http::Request<Incoming>,
-    ) -> impl Future<Output = Result<AnyResponse, Infallible>> {
+    ) -> impl Future<Output = Result<AnyResponse, LeavesHyper>> {
         let server = &self.context.server;
         let version = request.version();
         let answer = match server.find_route(request.uri().path(), self.source.listener) {
@@ -149,25 +153,29 @@ impl Http1Connection {
             match answer {
                 Either::Left((of_application, routed)) => {
                     let response = of_application.await;
-                    return Ok(self.finish_application_response(response, routed));
+                    Ok(self.finish_application_response(response, routed))
                 }
                 Either::Right(of_mount) => {
-                    let mut response = of_mount.await;
-                    let Some(fed) = FedResponse::take(&mut response, version) else {
-                        // Only a refused client may lose its connection. One that a mount serves comes back at once,
-                        // with its next poll or call.
-                        if response.status().is_client_error() {
-                            self.close_if_full(&mut response);
-                        }
-                        return Ok(response.map(Either::Right));
-                    };
-                    // The response is streamed, as server-sent events are, and the server writes it without hyper.
-                    *self.fed.lock() = Some(Box::new(fed));
+                    let response = of_mount.await;
+                    self.finish_mount_response(response, version)
                 }
             }
-            // hyper gets no response: `serve` sees `fed`, and takes the connection out of hyper.
-            pending().await
         }
+    }
+
+    /// Prepares a mount's response for hyper, unless it is streamed, as server-sent events are.
+    #[inline]
+    fn finish_mount_response(&self, mut response: MountResponse, version: Version) -> Result<AnyResponse, LeavesHyper> {
+        if let Some(fed) = FedResponse::take(&mut response, version) {
+            *self.fed.lock() = Some(Box::new(fed));
+            return Err(LeavesHyper);
+        }
+        // Only a rejected client may lose its connection. One that a mount serves comes back immediately, with its next
+        // poll or call.
+        if response.status().is_client_error() {
+            self.close_if_full(&mut response);
+        }
+        Ok(response.map(Either::Right))
     }
 
     /// Prepares the application's response for hyper. If a handler has accepted a WebSocket, this opens it, or replaces
