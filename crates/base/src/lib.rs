@@ -1,4 +1,5 @@
 //! Small utilities shared by Wingbeat's crates. This crate is internal, and its API may change in any release.
+//! Applications should depend on `wingbeat` instead.
 //!
 //! Without the `runtime` feature, this crate is `no_std` and does no IO: the caller passes in times and random numbers.
 

@@ -3,7 +3,10 @@
 use core::ops::Range;
 use core::time::Duration;
 
-/// A random number generator (SplitMix64). The same seed gives the same numbers. Not for secrets.
+/// A random number generator (SplitMix64). The same seed gives the same numbers in every release. Not for secrets.
+///
+/// The inspector's `--seed` and the recorded seeds of the simulations depend on that. `fastrand` can't be used instead,
+/// because its minor releases change the numbers of a seed.
 #[derive(Clone, Debug)]
 pub struct SeededRandom(u64);
 
