@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use wingbeat_websocket::deflate::{Compression, DeflateParams};
-use wingbeat_websocket::{CloseCode, Limits, Message, MessageKind, Opcode, encode_server_frame};
+use wingbeat_websocket::{CloseCode, Limits, Message, Opcode};
 
 use crate::closed::Cause;
 use crate::connection::fragments::HANDLER;
@@ -18,7 +18,6 @@ use crate::connection::{Connection, ConnectionMut};
 use crate::handle::ConnectionHandle;
 use crate::id::ConnectionId;
 use crate::message::EncodedMessage;
-use crate::output::answers::{HEADER_BYTES, try_append_frame};
 use crate::send_error::SendError;
 use crate::worker::turn::{ConnectionSlot, Turn};
 use crate::worker::turn_queue::has_commands;
@@ -69,7 +68,7 @@ impl Context<'_> {
     /// Call this before adding a message directly to the output, instead of to the turn's `AnswerBuffer`. It keeps the
     /// message from overtaking the messages and commands that the handler has sent before.
     #[inline]
-    fn prepare(&mut self) -> ConnectionMut<'_> {
+    pub(crate) fn prepare(&mut self) -> ConnectionMut<'_> {
         self.settle();
         self.turn.relieve_cork();
         self.connection()
@@ -128,49 +127,6 @@ impl Context<'_> {
         self.prepare().send(message, SenderKind::Handler)
     }
 
-    /// Sends a message, and sets whether it is compressed, if compression was negotiated. [`send`](Self::send) uses the
-    /// setting of [`set_compression`](Self::set_compression) instead.
-    ///
-    /// ```
-    /// # use wingbeat_transport::*;
-    /// # fn example(cx: &mut Context<'_>) -> Result<(), SendError> {
-    /// use wingbeat_transport::options::Compression;
-    ///
-    /// cx.send_with(Message::Text("a secret"), Compression::Never)?;
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    /// As [`send`](Self::send).
-    pub fn send_with(&mut self, message: Message<'_>, compression: Compression) -> Result<(), SendError> {
-        let mut connection = self.prepare();
-        connection.make_space(message.as_bytes().len() + HEADER_BYTES, SenderKind::Handler)?;
-        connection.send_compressed(message, compression)
-    }
-
-    /// Sends text without a check that it is UTF-8, for example text from
-    /// [`handle_unchecked_text`](crate::Handler::handle_unchecked_text). A peer that checks it closes the connection if
-    /// it is not UTF-8.
-    ///
-    /// ```
-    /// # use wingbeat_transport::*;
-    /// # fn example(text: &[u8], cx: &mut Context<'_>) -> Result<(), SendError> {
-    /// // In `Handler::handle_unchecked_text`:
-    /// cx.send_unchecked_text(text)?;
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    /// As [`send`](Self::send).
-    pub fn send_unchecked_text(&mut self, text: &[u8]) -> Result<(), SendError> {
-        let mut connection = self.prepare();
-        connection.make_space(text.len() + HEADER_BYTES, SenderKind::Handler)?;
-        connection.write_corked(1, |_, cork| encode_server_frame(Opcode::Text, text, cork));
-        Ok(())
-    }
-
     /// Whether compression was negotiated.
     #[must_use]
     pub fn is_compressed(&self) -> bool {
@@ -193,67 +149,6 @@ impl Context<'_> {
     /// As [`send`](Self::send).
     pub fn send_encoded(&mut self, message: &EncodedMessage) -> Result<(), SendError> {
         self.prepare().send_encoded(message, SenderKind::Handler, &mut CorkedFrames::default())
-    }
-
-    /// Sends the text that `write` appends to a buffer. `write` must not change what the buffer already contains, and
-    /// the text must be UTF-8. This saves a copy if the text is written piece by piece.
-    ///
-    /// ```
-    /// # use wingbeat_transport::*;
-    /// # fn example(name: &str, cx: &mut Context<'_>) -> Result<(), SendError> {
-    /// cx.send_text_with(|output| {
-    ///     output.extend_from_slice(b"hello, ");
-    ///     output.extend_from_slice(name.as_bytes());
-    /// })?;
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    /// As [`send`](Self::send).
-    pub fn send_text_with(&mut self, write: impl FnOnce(&mut Vec<u8>)) -> Result<(), SendError> {
-        let written = self.try_send_with(MessageKind::Text, |output| {
-            write(output);
-            Ok::<_, std::convert::Infallible>(())
-        });
-        written.map(|_| ())
-    }
-
-    /// As [`send_text_with`](Self::send_text_with), for text or binary messages, and for a `write` that can fail. If it
-    /// fails, nothing is sent, and the inner result is its error.
-    ///
-    /// ```
-    /// # use wingbeat_transport::*;
-    /// # fn example(cx: &mut Context<'_>) -> Result<(), SendError> {
-    /// use std::io::Write;
-    ///
-    /// let written = cx.try_send_with(MessageKind::Text, |output| write!(output, "{} points", 42))?;
-    /// if let Err(error) = written {
-    ///     eprintln!("nothing was sent: {error}");
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    /// As [`send`](Self::send).
-    pub fn try_send_with<E>(
-        &mut self,
-        kind: MessageKind,
-        write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
-    ) -> Result<Result<(), E>, SendError> {
-        let state = &mut self.turn.state;
-        if !has_commands() && state.answers.have_space_for_header() {
-            return Ok(state.answers.push_with(kind, &mut state.cork, write));
-        }
-        let mut connection = self.prepare();
-        connection.make_space(HEADER_BYTES, SenderKind::Handler)?;
-        if connection.pool.is_some() {
-            return send_compressed_with(&mut connection, kind, write);
-        }
-        let mut written = Ok(());
-        connection.write_corked(1, |_, cork| written = try_append_frame(kind, cork, write));
-        Ok(written)
     }
 
     /// Sends the next fragment of a message. The first fragment starts the message, and `is_final` ends it. All
@@ -319,8 +214,19 @@ impl Context<'_> {
     }
 
     /// Sets whether later messages are compressed, if compression was negotiated. Default: [`Compression::Auto`].
-    /// [`send_with`](Self::send_with) sets it for a single message. For shared messages, see [`EncodedMessage`], only
-    /// `Never` makes a difference.
+    /// For shared messages, see [`EncodedMessage`], only `Never` makes a difference.
+    ///
+    /// ```
+    /// # use wingbeat_transport::*;
+    /// # fn example(cx: &mut Context<'_>) -> Result<(), SendError> {
+    /// use wingbeat_transport::options::Compression;
+    ///
+    /// cx.set_compression(Compression::Never);
+    /// cx.send(Message::Text("a secret"))?;
+    /// cx.set_compression(Compression::Auto);
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn set_compression(&mut self, compression: Compression) {
         self.prepare().compression = compression;
     }
@@ -345,18 +251,6 @@ impl Context<'_> {
     pub fn is_congested(&mut self) -> bool {
         self.settle();
         self.connection().is_congested()
-    }
-
-    /// Returns the number of a group whose messages to this connection were dropped, and how many were dropped since
-    /// this method last returned the group. The sender of a message chooses its group, in `Turn::send_many_shed` or
-    /// `ConnectionHandle::send_shed`.
-    ///
-    /// Returns `None` if there is no such group, or if the output queue has no space for a report about the dropped
-    /// messages. [`handle_drained`](crate::Handler::handle_drained) is called when there is space, and when the peer
-    /// reads again after a drop.
-    pub fn take_missed(&mut self) -> Option<(u32, u64)> {
-        self.settle();
-        self.connection().take_missed()
     }
 
     /// The number of messages to this connection that were dropped so far, see [`WhenFull`](crate::options::WhenFull).
@@ -396,26 +290,6 @@ impl Context<'_> {
         self.settle();
         self.turn
     }
-}
-
-fn send_compressed_with<E>(
-    connection: &mut ConnectionMut<'_>,
-    kind: MessageKind,
-    write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
-) -> Result<Result<(), E>, SendError> {
-    let mut payload = Vec::new();
-    if let Err(error) = write(&mut payload) {
-        return Ok(Err(error));
-    }
-    let compression = connection.compression;
-    let sent = match kind {
-        MessageKind::Text => {
-            let text = String::from_utf8_lossy(&payload);
-            connection.send_compressed(Message::Text(&text), compression)
-        }
-        MessageKind::Binary => connection.send_compressed(Message::Binary(&payload), compression),
-    };
-    sent.map(Ok)
 }
 
 impl std::fmt::Debug for Context<'_> {

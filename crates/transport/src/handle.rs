@@ -7,7 +7,6 @@ use wingbeat_websocket::CloseCode;
 use crate::connection::sending::MAX_CONTROL_BYTES;
 use crate::id::ConnectionId;
 use crate::message::EncodedMessage;
-use crate::output::policy::Shedding;
 use crate::recv_loop::task::note_send_error;
 use crate::send_error::SendError;
 use crate::worker::command::Command;
@@ -115,27 +114,6 @@ impl ConnectionHandle {
         })
     }
 
-    /// As [`send`](Self::send), but `shedding` decides what happens if the peer does not read, see
-    /// [`Turn::send_many_shed`].
-    ///
-    /// ```
-    /// # use wingbeat_transport::*;
-    /// # fn example(connection: ConnectionHandle, shedding: options::Shedding) -> Result<(), SendError> {
-    /// // `Context::take_missed` counts the dropped messages of each group.
-    /// const PRICES: u32 = 1;
-    /// connection.send_shed(EncodedMessage::text("42.50"), PRICES, shedding)?;
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    /// As [`send`](Self::send).
-    pub fn send_shed(&self, message: EncodedMessage, group: u32, shedding: Shedding) -> Result<(), SendError> {
-        self.run(move |turn, id| {
-            turn.send_many_shed([(id, group)], &message, || shedding);
-        })
-    }
-
     /// Sends a value to the connection's handler, which gets it in
     /// [`Handler::handle_info`](crate::Handler::handle_info).
     ///
@@ -154,15 +132,6 @@ impl ConnectionHandle {
     /// As [`send`](Self::send).
     pub fn info(&self, info: impl std::any::Any + Send) -> Result<(), SendError> {
         self.inbox.post(Command::Info { to: self.id, info: Box::new(info) })
-    }
-
-    /// As [`info`](Self::info), but also works if the worker's inbox is full. Use it only for values that must not be
-    /// lost and whose number is limited, for example to report the end of a task that the handler has started.
-    ///
-    /// # Errors
-    /// [`SendError::Closed`] if the worker has ended.
-    pub fn info_always(&self, info: impl std::any::Any + Send) -> Result<(), SendError> {
-        self.inbox.post_even_if_full(Command::Info { to: self.id, info: Box::new(info) })
     }
 
     /// Sends a Ping. [`Handler::handle_pong`](crate::Handler::handle_pong) gets the Pong.

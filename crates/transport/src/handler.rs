@@ -113,12 +113,8 @@ pub trait Handler: Any + Send {
     /// Called once when a [congested](Context::is_congested) connection has written enough: at most half of
     /// the [congestion limit](crate::SocketOptions::with_congested_bytes) is still queued. A handler that
     /// stopped sending because of congestion continues here.
-    ///
-    /// The server also calls this while the connection is still congested, at most once a second, if all of these hold:
-    ///
-    /// - The peer reads.
-    /// - [`Context::take_missed`] has dropped messages to report.
-    /// - Only messages that [may be dropped](crate::options::Shedding) keep the connection congested.
+    // The server also calls this during congestion, at most once a second, if the peer reads, `Context::take_missed`
+    // has dropped messages to report, and only messages with a `Shedding` keep the connection congested.
     fn handle_drained(&mut self, cx: &mut Context<'_>) {}
 
     /// Called exactly once, as the last callback, when the connection has ended for any reason. Nothing can be sent any
@@ -140,13 +136,6 @@ pub trait Handler: Any + Send {
     /// Default: none, so the lines have only the client's address.
     fn socket_id(&self) -> Option<&str> {
         None
-    }
-
-    /// For long polling: whether the client needs new HTTP requests to go on, so that the server cannot serve it once
-    /// its listeners are closed.
-    #[doc(hidden)]
-    fn needs_listener(&self) -> bool {
-        false
     }
 }
 

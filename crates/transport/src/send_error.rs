@@ -11,7 +11,7 @@ pub enum SendError {
     #[error("the output of the connection is full")]
     Full,
     /// The peer does not read, its output queue is full, and the message was dropped, as [`WhenFull`](crate::options::WhenFull)
-    /// or [`Shedding`](crate::options::Shedding) allows. The connection stays open.
+    /// allows. The connection stays open.
     #[error("the message was dropped: the output of the connection is full")]
     Dropped,
     /// The worker's inbox is full: see [`Config::with_max_inbox_commands`](crate::Config::with_max_inbox_commands).

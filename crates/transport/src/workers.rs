@@ -4,11 +4,8 @@
 //! can reach the workers through [`Workers`], for example to send one message to many connections. A [`TaskGuard`]
 //! makes a shutdown wait for a task, and [`Signals`] tells when to begin a shutdown.
 
-pub use crate::clock::timeout;
 pub use crate::id::{ConnectionId, WorkerId};
 pub use crate::mount::direct::OpenError;
-#[cfg(feature = "testing")]
-pub use crate::server::local::LocalWorker;
 pub use crate::system::{Signal, Signals};
 pub use crate::worker::task_guard::TaskGuard;
 pub use crate::worker::turn::Turn;

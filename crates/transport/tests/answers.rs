@@ -11,7 +11,7 @@ use wingbeat_testkit::frame::{BINARY, FIN, masked};
 use wingbeat_transport::{Cause, Context, EncodedMessage, Message, MessageKind, SendError};
 use wingbeat_websocket::{CloseCode, Received};
 
-use crate::support::{Event, echo, options, probe_server};
+use crate::support::{Event, echo, options, probe_server, send_text_with};
 
 /// Payloads from 4096 bytes on are not copied (`LENT_FROM_BYTES` in `output/answers.rs`). The other sizes are those
 /// where the frame header grows, and some between.
@@ -50,7 +50,7 @@ fn answer(bytes: &[u8], cx: &mut Context<'_>) {
         6 => cx.send(message).and_then(|()| cx.ping(b"between")).and_then(|()| cx.send(message)),
         7 => cx
             .send(Message::Binary(&payload(index, bytes.len() - 4)))
-            .and_then(|()| cx.send_text_with(|text| text.push(b'!'))),
+            .and_then(|()| send_text_with(cx, |text| text.push(b'!'))),
         8 => cx.send(Message::Binary(&bytes[bytes.len() / 2..])),
         9 => {
             let id = cx.id();
@@ -137,7 +137,7 @@ fn what_was_answered_before_a_panic_is_said_before_the_close() {
         probe_server(options().with_close_timeout(PATIENCE), |message: Message<'_>, cx: &mut Context<'_>| {
             cx.send(message).expect("open");
             if message.as_bytes().len() == 16_388 {
-                let _ = cx.send_text_with(|text| {
+                let _ = send_text_with(cx, |text| {
                     text.push(b'!');
                     panic!("on purpose, within a frame");
                 });

@@ -141,13 +141,12 @@ fn a_peer_that_has_caught_up_may_get_the_next_burst() {
 #[test]
 fn a_burst_has_a_limit_and_limits_of_the_application_allow_none() {
     let (server, _clock) = start(config());
-    let mut assigned = options();
-    assigned.max_output_bytes = 2 * MIB;
     for (options, accepted_mib) in [
         (options(), 25),
         (options().with_max_output(MIB, 1024), 1),
         (options().with_when_full(WhenFull::DropNewest), 1),
-        (assigned, 2),
+        (options().with_max_output(2 * MIB, 1024), 2),
+        (options().with_max_burst_bytes(24 * MIB), 25),
     ] {
         let accepted = broadcast(&server, &[&open(&server, options)], 600, 64 << 10);
         assert_eq!((accepted + 8) / 16, accepted_mib);

@@ -12,7 +12,7 @@ use wingbeat_transport::{
 };
 use wingbeat_websocket::CloseCode;
 
-use crate::support::{self, Event, TestServer, config, echo_server, options, probe_server, silent};
+use crate::support::{self, Event, TestServer, config, echo_server, options, probe_server, send_text_with, silent};
 
 fn next<T>(receiver: &Receiver<T>) -> T {
     receiver.recv_timeout(PATIENCE).expect("it happens")
@@ -81,7 +81,7 @@ fn every_way(message: Message<'_>, cx: &mut Context<'_>) {
     handle.send(encoded("4")).expect("a worker");
     cx.send_encoded(&encoded("5")).expect("open");
     handle.send(encoded("6")).expect("a worker");
-    cx.send_text_with(|buffer| buffer.extend_from_slice(b"7")).expect("open");
+    send_text_with(cx, |buffer| buffer.extend_from_slice(b"7")).expect("open");
     handle.send(encoded("8")).expect("a worker");
     assert!(cx.turn().send_to(id, &encoded("9")));
     handle.send(encoded("10")).expect("a worker");
@@ -363,8 +363,7 @@ fn local_state_is_one_per_worker_and_type() {
 
 #[test]
 fn a_full_inbox_says_busy_and_recovers() {
-    let mut small = config();
-    small.max_inbox_commands = 10;
+    let small = config().with_max_inbox_commands(10);
     let (open, events) = support::probe(silent);
     let server = TestServer::start(Server::new(small).handler("/", options(), open));
     let mut peer = server.open("/");

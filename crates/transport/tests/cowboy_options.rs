@@ -153,8 +153,7 @@ fn ws_cb19_how_much_is_read_at_once_is_an_option() {
     // One peer sends 60 KB, and then a second peer sends a message. That message waits for only one read from the first
     // peer, so it comes last only with the large buffer.
     for (read_buffer_bytes, comes_last) in [(24 << 10, false), (1 << 20, true)] {
-        let mut config = config();
-        config.read_buffer_bytes = read_buffer_bytes;
+        let config = config().with_read_buffer_bytes(read_buffer_bytes);
         let (open, events) = probe(support::silent);
         let server = TestServer::start(Server::new(config).handler("/", options(), open));
         let (mut talker, mut other) = (server.open("/"), server.open("/"));

@@ -8,8 +8,9 @@ use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use wingbeat_testkit::{PATIENCE, Peer, block_on, upgrade};
+use wingbeat_transport::hooks::Drainer;
 use wingbeat_transport::mount::{Answer, Mount, Request};
-use wingbeat_transport::options::{DrainRound, Drainer};
+use wingbeat_transport::options::DrainRound;
 use wingbeat_transport::{Cause, Config, Drain, Server, not_found};
 use wingbeat_websocket::{CloseCode, Received};
 

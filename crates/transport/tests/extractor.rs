@@ -191,8 +191,7 @@ fn the_limit_per_address_counts_the_clients_of_a_trusted_proxy() {
 
 #[test]
 fn the_limit_per_address_counts_the_peers_of_axum() {
-    let mut config = config().with_max_connections_per_address(Some(1));
-    config.exempts_private_addresses = false;
+    let config = config().with_max_connections_per_address(Some(1)).with_private_addresses_exempt(false);
     let site = Site::of_axum(config);
     let _first = site.ask("/ws", "", 101);
     site.ask("/ws", "", 429);

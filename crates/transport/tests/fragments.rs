@@ -192,7 +192,7 @@ fn a_loop_receives_parts() {
     });
 }
 
-/// Sends back what it gets, text or not.
+/// Sends back what it gets as a binary message.
 struct Unchecked;
 
 impl Handler for Unchecked {
@@ -202,7 +202,7 @@ impl Handler for Unchecked {
     }
 
     fn handle_unchecked_text(&mut self, text: &[u8], cx: &mut Context<'_>) {
-        cx.send_unchecked_text(text).expect("open");
+        cx.send(Message::Binary(text)).expect("open");
     }
 }
 
@@ -212,10 +212,10 @@ fn ws_cb17_ws_t5_text_that_is_not_checked_echoes() {
     let server = TestServer::start(Server::new(config()).handler("/", options, |_| Ok(Unchecked)));
     let mut peer = server.open("/");
     peer.write(&masked(FIN | TEXT, b"\xFF\xFF\xFF\xFF"));
-    assert_eq!(peer.frame(), (FIN | TEXT, b"\xFF\xFF\xFF\xFF".to_vec()));
+    assert_eq!(peer.recv_binary(), b"\xFF\xFF\xFF\xFF");
     // Fragments are joined, and the limits apply.
     peer.write(&[masked(TEXT, b"\xC3"), masked(CONTINUATION, b"("), masked(FIN, b"\xFF")].concat());
-    assert_eq!(peer.frame(), (FIN | TEXT, b"\xC3(\xFF".to_vec()));
+    assert_eq!(peer.recv_binary(), b"\xC3(\xFF");
     peer.write(&masked(FIN | BINARY, &[7; 40_000]));
     assert_eq!(peer.recv_binary(), [7; 40_000]);
     peer.write(&[masked(TEXT, &[7; 40_000]), masked(FIN, &[7; 40_000])].concat());
@@ -233,12 +233,12 @@ fn fragments_of_unchecked_text_are_bytes() {
         fn handle_message(&mut self, _: Message<'_>, _: &mut Context<'_>) {}
         fn handle_fragment(&mut self, fragment: Fragment<'_>, cx: &mut Context<'_>) {
             assert_eq!((fragment.kind, fragment.text()), (MessageKind::Text, None));
-            cx.send_unchecked_text(fragment.bytes()).expect("open");
+            cx.send(Message::Binary(fragment.bytes())).expect("open");
         }
     }
     let options = options().with_checked_text(false).with_fragments(true);
     let server = TestServer::start(Server::new(config()).handler("/", options, |_| Ok(Counting)));
     let mut peer = server.open("/");
     peer.write(&masked(TEXT, b"\xFFa"));
-    assert_eq!(peer.frame(), (FIN | TEXT, b"\xFFa".to_vec()));
+    assert_eq!(peer.recv_binary(), b"\xFFa");
 }

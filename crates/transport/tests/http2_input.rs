@@ -11,7 +11,7 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
 use wingbeat_testkit::frame::{BINARY, CLOSE, FIN, TEXT, masked};
 use wingbeat_testkit::{Background, PATIENCE};
-use wingbeat_transport::mount::{HttpAnswer, HttpMount, RequestBody, ResponseBody};
+use wingbeat_transport::hooks::{HttpAnswer, HttpMount, RequestBody, ResponseBody};
 use wingbeat_transport::service::Http2Config;
 use wingbeat_transport::{Config, ConnectionHandle, Context, Handler, Info, Message, Server};
 
@@ -257,8 +257,9 @@ fn waiting_bodies_that_overflow_the_budget_are_refused_and_the_others_arrive() {
 
 #[test]
 fn the_default_window_grows_to_1_mib_for_an_upload_and_a_set_one_stays() {
-    let fixed = |bytes| Http2Config::default().with_stream_window_bytes(bytes);
-    for (http2, grows) in [(Http2Config::default(), true), (fixed(250_000), false), (fixed(256 << 10), false)] {
+    for (first_bytes, grows) in [(256 << 10, true), (256 << 10, false), (250_000, false)] {
+        let http2 = Http2Config::default();
+        let http2 = if grows { http2 } else { http2.with_stream_window_bytes(first_bytes) };
         let router = Router::new().route("/", post(async |body: Bytes| body.len().to_string()));
         let server = TestServer::of(Server::new(config().with_http2(http2)).start(router).expect("a port"));
         let mut client = connect(server.addr());
@@ -269,8 +270,8 @@ fn the_default_window_grows_to_1_mib_for_an_upload_and_a_set_one_stays() {
         round_trip(&mut client);
         let updates = client.seen.iter().filter(|frame| (frame.kind, frame.stream) == (WINDOW_UPDATE, 1));
         let granted: u32 = updates.map(crate::frames::Frame::number).sum();
-        let window = http2.stream_window_bytes + granted - (200 << 10);
-        let expected = if grows { 900 << 10..=1 << 20 } else { 150_000..=250_000 };
+        let window = first_bytes + granted - (200 << 10);
+        let expected = if grows { 900 << 10..=1 << 20 } else { 150_000..=first_bytes };
         assert!(expected.contains(&window), "{window}");
         for _ in 0..window / 1024 {
             client.send(DATA, 0, 1, &[0; 1024]);

@@ -8,7 +8,8 @@ use std::time::Duration;
 use axum::Router;
 use bytes::Bytes;
 use wingbeat_testkit::{Background, PATIENCE, block_on, upgrade};
-use wingbeat_transport::mount::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, ResponseBody};
+use wingbeat_transport::hooks::{BodyError, HttpAnswer, HttpMount, RequestBody, ResponseBody};
+use wingbeat_transport::mount::Request;
 use wingbeat_transport::{Config, Server, not_found};
 
 use crate::support::{TestServer, config, echo, options, probe};

@@ -9,8 +9,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use wingbeat_testkit::frame::{BINARY, FIN, masked};
 use wingbeat_testkit::{PATIENCE, Peer, block_on, eventually};
+use wingbeat_transport::hooks::{BodyError, HttpAnswer, HttpMount, RequestBody, ResponseBody};
 use wingbeat_transport::in_memory::{MemoryLimits, memory};
-use wingbeat_transport::mount::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, ResponseBody, Upgrade};
+use wingbeat_transport::mount::{Request, Upgrade};
 use wingbeat_transport::{Cause, DeflateConfig, Message, MessageKind, Server, WebSocket};
 
 use crate::support::clock::poll_once;

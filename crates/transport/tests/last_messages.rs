@@ -123,11 +123,11 @@ fn a_drain_gives_a_slow_loop_half_of_its_time_for_the_messages_before_a_close() 
     server.clock().advance(2 * SECOND);
     let drain = Drain::default();
     let _draining = server.drain(drain.clone());
-    server.clock().advance(drain.within / 2 - SECOND);
+    server.clock().advance(drain.within() / 2 - SECOND);
     assert_eq!(block_on(socket.send(Message::Text("stored"))), Ok(()));
     assert_eq!(peer.recv_text(), "stored");
     server.clock().advance(2 * SECOND);
-    peer.expect_close(drain.code.value());
+    peer.expect_close(1012);
     assert_eq!(block_on(socket.closed()).limit(), Some("shutdown_timeout"));
 }
 

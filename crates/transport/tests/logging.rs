@@ -14,7 +14,8 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 use wingbeat_testkit::frame::{FIN, TEXT, masked};
 use wingbeat_testkit::{eventually, upgrade};
-use wingbeat_transport::mount::{HttpAnswer, HttpMount, Request, RequestBody, ResponseBody, refuse};
+use wingbeat_transport::hooks::{HttpAnswer, HttpMount, RequestBody, ResponseBody};
+use wingbeat_transport::mount::{Request, refuse};
 use wingbeat_transport::observer::Redaction;
 use wingbeat_transport::{Context, Handler, Message, Server, SocketOptions};
 

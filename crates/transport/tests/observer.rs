@@ -272,7 +272,8 @@ fn compressed_frames_are_seen_as_they_are() {
         let deflate = DeflateConfig::DEFAULT.with_server_takeover(takeover).with_client_takeover(takeover);
         let (observer, moments) = recorder(true);
         let (open, _events) = probe(|message: Message<'_>, cx: &mut Context<'_>| {
-            cx.send_with(message, Compression::Always).expect("open");
+            cx.set_compression(Compression::Always);
+            cx.send(message).expect("open");
         });
         let server = Server::new(config()).with_observer(observer);
         let server = TestServer::start(server.handler("/", options().with_deflate(deflate), open));

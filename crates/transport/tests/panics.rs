@@ -10,7 +10,7 @@ use wingbeat_transport::workers::Turn;
 use wingbeat_transport::{Cause, Closed, ConnectionHandle, Context, EncodedMessage, Handler, Info, Message, Server};
 use wingbeat_websocket::CloseCode;
 
-use crate::support::{TestServer, config, options};
+use crate::support::{TestServer, config, options, send_text_with};
 
 /// Panics in the callback with the name `place`, and reports when it is opened and closed.
 struct Panicking {
@@ -36,7 +36,7 @@ impl Handler for Panicking {
         cx.send(message).expect("open");
         self.at("message");
         if self.place == "write" {
-            let _ = cx.send_text_with(|buffer| {
+            let _ = send_text_with(cx, |buffer| {
                 buffer.extend_from_slice(b"half a mess");
                 panic!("on purpose");
             });

@@ -5,7 +5,8 @@
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 use wingbeat_testkit::{PATIENCE, Peer, eventually};
-use wingbeat_transport::options::{DeflateParams, Shedding, WhenFull, WhenShed};
+use wingbeat_transport::hooks::{Shedding, WhenShed};
+use wingbeat_transport::options::{DeflateParams, WhenFull};
 use wingbeat_transport::workers::{ConnectionId, Turn};
 use wingbeat_transport::{
     Cause, ConnectionHandle, Context, DeflateConfig, EncodedMessage, Handler, Info, Message, SendError, Server,

@@ -329,7 +329,8 @@ fn ws_sec6_a_header_and_then_silence_is_idle_too() {
 fn ws_cb13_without_an_idle_timeout_there_is_none() {
     let (server, _events) = probe_server(options(), echo);
     let mut peer = server.open("/");
-    server.clock().advance(2 * SocketOptions::default().idle_timeout.expect("a default"));
+    // Twice the default timeout.
+    server.clock().advance(Duration::from_secs(120));
     peer.send_text("awake");
     assert_eq!(peer.recv_text(), "awake");
 }

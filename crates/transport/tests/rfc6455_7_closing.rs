@@ -9,7 +9,7 @@ use wingbeat_testkit::{PATIENCE, eventually};
 use wingbeat_transport::{Cause, Context, EncodedMessage, Message, SendError};
 use wingbeat_websocket::{CloseCode, Received};
 
-use crate::support::{self, Events, PROMPTLY, echo, echo_server, options, probe_server, silent};
+use crate::support::{self, Events, PROMPTLY, echo, echo_server, options, probe_server, send_text_with, silent};
 
 /// Closes with 4001 at the message "close", and echoes all others.
 fn close_when_told(message: Message<'_>, cx: &mut Context<'_>) {
@@ -288,7 +288,7 @@ fn nothing_can_be_sent_from_handle_close() {
             let sent = [
                 cx.send(Message::Text("no")),
                 cx.send_encoded(&message),
-                cx.send_text_with(|buffer| buffer.extend_from_slice(b"no")),
+                send_text_with(cx, |buffer| buffer.extend_from_slice(b"no")),
             ];
             let id = cx.id();
             assert!(!cx.turn().send_to(id, &message));

@@ -11,7 +11,7 @@ use wingbeat_transport::{Cause, Context, DeflateConfig, EncodedMessage, Message,
 use wingbeat_websocket::deflate::DeflateParams;
 use wingbeat_websocket::{CloseCode, Limits};
 
-use crate::support::{self, TestServer, echo, options, probe_server, silent};
+use crate::support::{self, TestServer, echo, options, probe_server, send_text_with, silent};
 
 const PLAIN: DeflateConfig = DeflateConfig::DEFAULT;
 const TAKEOVER: DeflateConfig = PLAIN.with_server_takeover(true).with_client_takeover(true);
@@ -79,8 +79,10 @@ fn ws_d23_messages_are_compressed_from_the_threshold_on() {
 fn ws_sec4_cb8_a_message_may_be_kept_from_compression() {
     let act = |message: Message<'_>, cx: &mut Context<'_>| {
         assert!(cx.is_compressed());
-        cx.send_with(message, Compression::Never).expect("open");
-        cx.send_text_with(|output| output.extend_from_slice(long_text().as_bytes())).expect("open");
+        cx.set_compression(Compression::Never);
+        cx.send(message).expect("open");
+        cx.set_compression(Compression::Auto);
+        send_text_with(cx, |output| output.extend_from_slice(long_text().as_bytes())).expect("open");
     };
     let (server, _events) = probe_server(options().with_deflate(TAKEOVER), act);
     let mut peer = open(&server, TAKEOVER);

@@ -165,10 +165,11 @@ fn ws_sec21_sec33_messages_without_end_cost_twice_their_bytes() {
 fn ws_sec10_sec33_peers_that_ask_and_never_read_cost_a_bounded_sum() {
     let _alone = alone();
     const PEERS: usize = 30;
-    let config = config();
+    let read_buffer_bytes = 512 << 10;
+    let config = config().with_read_buffer_bytes(read_buffer_bytes);
     // For each peer: the 64 KiB of output at which the server stops reading (twice, because a growing buffer doubles),
     // plus the input of one read.
-    let bound = (2 * (64 << 10)) + config.read_buffer_bytes;
+    let bound = (2 * (64 << 10)) + read_buffer_bytes;
     let server = TestServer::start(Server::new(config).handler("/", options(), |_| Ok(Echo)));
     let asking = masked(FIN | TEXT, &[b'?'; 1000]).repeat(100);
     let mut peers: Vec<_> = (0..PEERS).map(|_| server.open("/").rude()).collect();

@@ -158,8 +158,7 @@ fn paths_that_cannot_be_mounted_are_errors() {
 
 #[test]
 fn a_tiny_read_buffer_is_enough() {
-    let mut tiny = config();
-    tiny.read_buffer_bytes = 0;
+    let tiny = config().with_read_buffer_bytes(0);
     let (open, _events) = probe(echo);
     let server = TestServer::start(Server::new(tiny).handler("/", options(), open));
     let mut peer = server.connect();

@@ -17,7 +17,7 @@ use wingbeat_transport::{
 use wingbeat_websocket::Received;
 
 use crate::support::log::{Callbacks, log_server};
-use crate::support::{TestServer, config, in_turn, options};
+use crate::support::{TestServer, config, in_turn, options, send_text_with};
 
 /// A server that passes each `WebSocket` to the test.
 fn sockets(options: SocketOptions) -> (TestServer, Receiver<WebSocket>) {
@@ -45,7 +45,7 @@ fn fragments_control_frames_between_them_and_everything_else_behind() {
             assert!(cx.is_streaming());
             cx.ping(b"between").expect("control frames may");
             assert_eq!(cx.send(Message::Text("no")), Err(SendError::MessageNotFinished));
-            assert_eq!(cx.send_text_with(|_| {}), Err(SendError::MessageNotFinished));
+            assert_eq!(send_text_with(cx, |_| {}), Err(SendError::MessageNotFinished));
             assert_eq!(cx.send_fragment(Message::Binary(b"no"), false), Err(SendError::MessageNotFinished));
             // Messages from other senders wait until the fragmented one is complete.
             assert!(cx.turn().send_to(id, &EncodedMessage::text("held 1")));

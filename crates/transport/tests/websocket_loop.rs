@@ -299,8 +299,7 @@ fn ws_sec15_a_recv_dropped_between_messages_loses_none() {
 #[test]
 fn a_busy_worker_does_not_make_a_loop_lose_its_wakening() {
     // Even if the inbox is full, the commands to resume reading and to close a dropped socket must arrive.
-    let mut config = config();
-    config.max_inbox_commands = 1;
+    let config = config().with_max_inbox_commands(1);
     let (sender, sockets) = channel();
     let server = Server::new(config).socket("/", options(), move |socket| {
         let _ = sender.send(socket);

@@ -89,13 +89,6 @@ impl Accept {
     pub fn with_options(self, options: Arc<SocketOptions>) -> Self {
         Self { options: Some(options), ..self }
     }
-
-    /// The handler, and the connection's own options if there are any. Use this for a connection without a handshake,
-    /// which needs nothing else.
-    #[must_use]
-    pub fn into_parts(self) -> (Box<dyn Handler>, Option<Arc<SocketOptions>>) {
-        (self.handler, self.options)
-    }
 }
 
 impl<H: Handler> From<H> for Accept {

@@ -37,7 +37,8 @@ const DISCARD_PAUSE: Duration = Duration::from_secs(5);
 ///
 /// ```
 /// use wingbeat_transport::Server;
-/// use wingbeat_transport::mount::{HttpAnswer, HttpMount, Request, RequestBody, ResponseBody};
+/// use wingbeat_transport::hooks::{HttpAnswer, HttpMount, RequestBody, ResponseBody};
+/// use wingbeat_transport::mount::Request;
 ///
 /// struct Health;
 ///
@@ -57,7 +58,6 @@ pub trait HttpMount: Send + Sync + 'static {
     /// Returns the response to a request that the server refuses for now, for example during a shutdown.
     /// [`handle_request`](Self::handle_request) is not called for such a request. `refusal` is the server's own
     /// response, which the default returns unchanged.
-    #[doc(hidden)]
     fn turn_away(&self, request: &Request, refusal: http::Response<Bytes>) -> http::Response<ResponseBody> {
         let _ = request;
         refusal.map(ResponseBody::new)
@@ -65,7 +65,6 @@ pub trait HttpMount: Send + Sync + 'static {
 
     /// Whether the mount is the API for the backend, which a server that is full of clients must still serve. Such a
     /// mount must check who is calling before it reads a body.
-    #[doc(hidden)]
     fn serves_backend(&self) -> bool {
         false
     }
@@ -144,7 +143,6 @@ impl RequestBody {
     }
 
     /// For long polling: reserves memory for a second copy of a large body, which the worker makes.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_copy(mut self) -> Self {
         self.copies = 2;
@@ -286,7 +284,6 @@ impl ResponseBody {
 
     /// For long polling: a body of `bytes` that never is in memory as a whole. `next` returns its pieces, or `None` to
     /// cut the response off.
-    #[doc(hidden)]
     #[must_use]
     pub fn in_pieces(bytes: usize, next: impl FnMut() -> Option<Bytes> + Send + 'static) -> Self {
         Self { pieces: Some(BodyPieces { next: Box::new(next), missing_bytes: bytes }), ..Self::default() }
@@ -295,7 +292,6 @@ impl ResponseBody {
     /// For server-sent events: a body of unknown length, which lasts as long as a connection in memory. `poll_piece`
     /// returns its pieces, which must not be empty, and `None` at its end. `closed` waits for the end of the
     /// connection.
-    #[doc(hidden)]
     #[must_use]
     pub fn fed_by(
         poll_piece: impl FnMut(&mut Context<'_>) -> Poll<Option<Bytes>> + Send + 'static,

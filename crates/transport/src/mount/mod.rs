@@ -3,7 +3,7 @@
 //! A mount answers the requests for one path. Most applications let [`Server::handler`](crate::Server::handler) create
 //! it. They only read the [`Request`], and then [`Accept`] or [`refuse`] it.
 //!
-//! To check the [`Handshake`] yourself, implement [`Mount`]. To serve plain HTTP at a path, implement [`HttpMount`].
+//! To check the [`Handshake`] yourself, implement [`Mount`].
 
 pub(crate) mod accept;
 mod counted_body;
@@ -32,6 +32,7 @@ use wingbeat_websocket::deflate::{DeflateGrant, DeflateParams};
 use crate::error::Error;
 use crate::handler::Handler;
 use crate::id::WorkerId;
+use crate::mount::http_mount::HttpMount;
 use crate::observer::RequestHead;
 use crate::observer::redaction::Redaction;
 use crate::options::SocketOptions;
@@ -39,7 +40,6 @@ use crate::worker::workers::Workers;
 
 pub use crate::mount::accept::Accept;
 pub use crate::mount::handshake::{Handshake, OpeningError};
-pub use crate::mount::http_mount::{BodyError, HttpAnswer, HttpMount, RequestBody, ResponseBody};
 pub use crate::mount::refusal::refuse;
 pub use http::StatusCode;
 pub use wingbeat_websocket::handshake::Extension;
@@ -78,7 +78,7 @@ pub use wingbeat_websocket::handshake::Extension;
 /// ```
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be mounted: it does not answer requests",
-    note = "raw handlers are mounted with `Server::handler`, loops with `Server::socket`, HTTP answers with `Server::http`"
+    note = "raw handlers are mounted with `Server::handler`, loops with `Server::socket`"
 )]
 pub trait Mount: Send + Sync + 'static {
     /// Answers a request, of any method, with or without an upgrade. This runs on the thread of a worker and must not
@@ -239,7 +239,7 @@ impl MountTable {
             return Err(fail("a variable has no name"));
         }
         if self.patterns.iter().any(|(pattern, _)| are_same(pattern, tail)) {
-            // Only warn: an error would keep existing applications with such a mount from starting.
+            // Only warn: the server works without this mount.
             tracing::warn!(path, "this mount gets no requests: an earlier one matches the same paths");
         }
         self.patterns.push((tail.to_owned(), mount));

@@ -1,6 +1,6 @@
 //! Decides what happens to messages for a peer that reads too slowly.
 //!
-//! An application sets this with [`WhenFull`] for a whole connection, and with [`Shedding`] for groups of messages.
+//! An application sets [`WhenFull`] for a whole connection, and channels set a [`Shedding`] for a group of messages.
 //! Both become a [`DropPolicy`], which the output queue applies.
 
 /// What happens to a message if the peer does not read and its output queue is full, see

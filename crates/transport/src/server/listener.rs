@@ -132,7 +132,6 @@ impl Listener {
     }
 
     /// The configured address, whose port may be 0.
-    #[doc(hidden)]
     #[must_use]
     pub fn address(&self) -> ListenAddress {
         match &self.place {

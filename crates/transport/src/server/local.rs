@@ -36,6 +36,7 @@ impl Server {
     ///
     /// # Errors
     /// A path cannot be mounted, or the system has no file descriptor left.
+    #[doc(hidden)]
     pub fn into_local(mut self) -> Result<(LocalWorker, Running), Error> {
         self.config.threads = 1;
         let (server, receivers) = self.into_state(Vec::new(), None)?;
@@ -72,6 +73,7 @@ impl Running {
     /// # Errors
     /// The response of a mount that refuses; 404 if no WebSocket mount has this path; 503 if a connection limit is
     /// reached or the worker has ended.
+    #[doc(hidden)]
     pub async fn connect(
         &self,
         head: http::request::Parts,

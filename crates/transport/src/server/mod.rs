@@ -40,7 +40,6 @@ use crate::http::application::ErasedService;
 use crate::http::{HttpContext, HttpService};
 use crate::id::WorkerId;
 use crate::mount::accept::{Accept, OpenAnswer};
-use crate::mount::http_mount::HttpMount;
 use crate::mount::raw::RawMount;
 use crate::mount::{AnyMount, Mount, MountTable, Request};
 use crate::observer::Observer;
@@ -85,10 +84,10 @@ const MAX_TURNED_AWAY: usize = 64;
 pub struct Server {
     config: Config,
     pub(crate) memory: ServerMemory,
-    mounts: Vec<(String, AnyMount)>,
+    pub(crate) mounts: Vec<(String, AnyMount)>,
     observer: Option<Arc<dyn Observer>>,
     pub(crate) last_task: LastTask,
-    start_hook: Option<StartHook>,
+    pub(crate) start_hook: Option<StartHook>,
 }
 
 type StartHook = Box<dyn FnOnce(Option<String>) + Send + Sync>;
@@ -113,27 +112,11 @@ impl Server {
         }
     }
 
-    /// Calls `hook` once the server has started, with the origin of its first TCP listener, such as
-    /// `http://127.0.0.1:4000`. This is a hook for the inspector.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_start_hook(self, hook: impl FnOnce(Option<String>) + Send + Sync + 'static) -> Self {
-        Self { start_hook: Some(Box::new(hook)), ..self }
-    }
-
     /// Answers requests for `path` with `mount`. The path must match exactly; a segment such as `:name` matches any one
     /// segment.
     #[must_use]
     pub fn mount(mut self, path: &str, mount: impl Mount) -> Self {
         self.mounts.push((path.to_owned(), AnyMount::Socket(Arc::new(mount))));
-        self
-    }
-
-    /// Answers requests for `path` with HTTP responses only, never with a WebSocket. `mount` can read the request
-    /// bodies. `path` has the same form as in [`mount`](Self::mount).
-    #[must_use]
-    pub fn http(mut self, path: &str, mount: impl HttpMount) -> Self {
-        self.mounts.push((path.to_owned(), AnyMount::Http(Arc::new(mount))));
         self
     }
 

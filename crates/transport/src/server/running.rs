@@ -146,10 +146,9 @@ impl Running {
         self.wait().await;
     }
 
-    /// For `wingbeat serve`: stops accepting, closes the connections evenly over `time`, whatever their
-    /// [`Drainer`](crate::options::Drainer) says, and then [drains](Self::drain). All of it, including the last broadcasts, ends
-    /// at most `drain.within` after `time`.
-    #[doc(hidden)]
+    /// Stops accepting, closes the connections evenly over `time` instead of in batches, and then
+    /// [drains](Self::drain). Use it if the other servers cannot take all reconnecting clients within a few seconds.
+    /// The server ends at most [`drain.within()`](Drain::within) after `time`, including its last broadcasts.
     pub async fn drain_over(&mut self, time: Duration, drain: Drain) {
         if time.is_zero() {
             return self.drain(drain).await;

@@ -31,8 +31,8 @@ pub(crate) struct Spread {
     begun_at: Instant,
     /// The schedule of the connections that the server can still serve.
     served: Schedule,
-    /// The schedule of the connections that [need a listener](crate::Handler::needs_listener). It is as short as that
-    /// of a drain, because their clients can no longer reach this server.
+    /// The schedule of the connections that need a listener, which are the long-poll sessions. It is as short as
+    /// that of a drain, because their clients can no longer reach this server.
     cut_off: Schedule,
     /// The number of workers that still accept connections. Nothing is closed until this is 0, because a closed client
     /// could reconnect to such a worker.
@@ -163,7 +163,7 @@ fn close_due(spread: &Spread, of_listener: bool, cursor: &mut u32, turn: &mut Tu
 /// Whether the connection at `index` needs a listener; `None` unless it is open.
 fn needs_listener(turn: &Turn, index: u32) -> Option<bool> {
     let slot = turn.slots.get(index as usize).filter(|slot| slot.connection.life.is_open())?;
-    Some(slot.handler.as_ref().is_some_and(|handler| handler.needs_listener()))
+    Some(slot.connection.stream.is_long_poll())
 }
 
 #[cfg(test)]

@@ -26,9 +26,9 @@ use crate::stream::memory_limits::MemoryLimits;
 ///
 /// ```
 /// # use std::sync::Arc;
-/// use wingbeat_transport::{
-///     Config, Context, Handler, MemoryLimits, Message, OwnedMessage, Server, SocketOptions, Upgrade, memory,
-/// };
+/// use wingbeat_transport::in_memory::{MemoryLimits, memory};
+/// use wingbeat_transport::mount::Upgrade;
+/// use wingbeat_transport::{Config, Context, Handler, Message, OwnedMessage, Server, SocketOptions};
 ///
 /// struct Echo;
 ///

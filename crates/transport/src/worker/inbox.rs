@@ -300,7 +300,7 @@ impl Inbox {
 /// Methods that check the limits of the inbox.
 impl Inbox {
     /// As [`Workers::check`](crate::workers::Workers::check).
-    pub(super) fn check(&self, max_bytes: usize) -> Result<(), SendError> {
+    pub(crate) fn check(&self, max_bytes: usize) -> Result<(), SendError> {
         if self.is_current() {
             Ok(())
         } else if self.0.sender.is_closed() {

@@ -39,14 +39,6 @@ impl Turn {
 }
 
 impl Context<'_> {
-    /// For `wingbeat-channels`: returns an empty `InputCharge`, with which the handler counts its queued messages of
-    /// this connection in the server's input budget. If the budget ends the charge, the handler gets
-    /// [`Cause::TooBig`](crate::Cause::TooBig), and must drop these messages.
-    #[doc(hidden)]
-    pub fn charge_input(&mut self) -> InputCharge {
-        self.own_charge().sibling()
-    }
-
     /// Counts the input that the connection has read and not delivered, and carries out what the budget has decided.
     #[cold]
     pub(crate) fn count_kept_input(&mut self) {
@@ -204,7 +196,7 @@ impl Context<'_> {
 
     /// The connection's charge in the input budget. The first call registers the connection there, so that each
     /// decision of the budget makes the worker count the connection's input again.
-    fn own_charge(&mut self) -> &mut InputCharge {
+    pub(crate) fn own_charge(&mut self) -> &mut InputCharge {
         let id = self.id();
         let Turn { slots, workers, .. } = &mut *self.turn;
         slots[self.index as usize].connection.rare_mut().input.get_or_insert_with(|| {

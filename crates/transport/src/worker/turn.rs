@@ -9,7 +9,6 @@
 //! buffer for all connections. The connections with new output are listed in `touched`, and `flush` writes them.
 
 use std::any::{Any, TypeId};
-use std::cell::LazyCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -21,7 +20,7 @@ use wingbeat_websocket::{CloseCode, Opcode};
 use crate::closed::Cause;
 use crate::connection::life::EndAction;
 use crate::connection::quota::ConnectionPermit;
-use crate::connection::sending::{CorkedFrames, MessageGroup, SenderKind};
+use crate::connection::sending::{CorkedFrames, SenderKind};
 use crate::connection::turn_state::TurnState;
 use crate::connection::{Connection, ConnectionMut};
 use crate::context::Context;
@@ -29,7 +28,6 @@ use crate::handler::{Handler, Info};
 use crate::id::{ConnectionId, WorkerId};
 use crate::message::EncodedMessage;
 use crate::options::SocketOptions;
-use crate::output::policy::Shedding;
 use crate::send_error::SendError;
 use crate::stream::Stream;
 use crate::system::Poller;
@@ -79,7 +77,7 @@ pub(crate) struct ConnectionSlot {
     pub(crate) handler: Option<Box<dyn Handler>>,
 }
 
-/// Methods for the worker as a whole: its id, its local state, its handlers and its statistics.
+/// Methods for the worker as a whole: its id and its local state.
 impl Turn {
     /// The worker's id.
     #[must_use]
@@ -114,47 +112,6 @@ impl Turn {
     pub fn info(&mut self, id: ConnectionId, info: Info) {
         self.deferred_commands.push_back(Command::Info { to: id, info });
     }
-
-    /// Runs `job` after the current callback. No callback is running then, so [`handlers`](Self::handlers) leaves out
-    /// no handler.
-    pub fn run_later(&mut self, job: impl FnOnce(&mut Self) + Send + 'static) {
-        self.deferred_commands.push_back(Command::Run(Box::new(job)));
-    }
-
-    /// The connections of this worker whose handler has the type `H`, except the one whose callback is running.
-    pub fn handlers<H: Handler>(&self) -> impl Iterator<Item = (ConnectionId, &H)> {
-        self.slots.iter().filter_map(|(index, slot)| {
-            let handler: &dyn Any = &**slot.handler.as_ref()?;
-            let index = index as u32;
-            let generation = slot.connection.generation;
-            Some((ConnectionId { index, generation, worker: self.state.worker }, handler.downcast_ref()?))
-        })
-    }
-
-    /// Calls `publish` whenever the worker publishes its own statistics: at most ten times a second, and soon after a
-    /// turn in which something was done. Use it for metrics that the application counts in [`local`](Self::local)
-    /// values, without locks.
-    pub fn at_publish(&mut self, publish: impl FnMut() + 'static) {
-        self.publish_listeners.push(Box::new(publish));
-    }
-
-    /// Calls `listener` with the number of dropped messages whenever messages of a group are dropped, on any connection
-    /// of this worker. A new listener replaces the previous one.
-    pub fn at_drop(&mut self, listener: impl Fn(u64) + 'static) {
-        self.state.drop_listener = Some(Box::new(listener));
-    }
-
-    /// The number of messages that this worker has dropped since its start, see [`WhenFull`](crate::options::WhenFull).
-    #[must_use]
-    pub fn dropped_messages(&self) -> u64 {
-        self.state.stats.messages_dropped
-    }
-
-    /// The number of messages that this worker has compressed. A broadcast counts once for each window size.
-    #[must_use]
-    pub fn deflated_messages(&self) -> u64 {
-        self.state.pools.deflated_messages()
-    }
 }
 
 /// Methods that act on connections of this worker, by their ids.
@@ -187,30 +144,6 @@ impl Turn {
         for id in ids {
             let Some(mut connection) = self.find(id) else { continue };
             sent += usize::from(connection.send_encoded(message, SenderKind::Other, &mut corked).is_ok());
-        }
-        sent
-    }
-
-    /// As [`send_many`](Self::send_many), but `shedding` decides what happens if a peer does not read. `shedding` is
-    /// called at most once, and only if there is such a peer or the frame has 16 KiB or more.
-    ///
-    /// `to` lists each connection with a group number above 0, which you choose. The messages that are queued on one
-    /// connection with the same number share the limits of `shedding`.
-    pub fn send_many_shed(
-        &mut self,
-        to: impl IntoIterator<Item = (ConnectionId, u32)>,
-        message: &EncodedMessage,
-        shedding: impl Fn() -> Shedding,
-    ) -> usize {
-        self.prepare();
-        let asked = LazyCell::new(shedding);
-        let shedding = || *asked;
-        let mut corked = CorkedFrames::default();
-        let mut sent = 0;
-        for (id, number) in to {
-            let Some(mut connection) = self.find(id) else { continue };
-            let group = MessageGroup { number, shedding: &shedding };
-            sent += usize::from(connection.send_encoded(message, SenderKind::Group(&group), &mut corked).is_ok());
         }
         sent
     }

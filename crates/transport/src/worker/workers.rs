@@ -140,15 +140,6 @@ impl Workers {
         self.closing.borrow().serving == 0 && TaskCounts::unfinished(&self.inboxes, |inbox| inbox.tasks()) == 0
     }
 
-    /// Checks, without waking `worker`, that it would take jobs with messages of up to `max_bytes` now.
-    ///
-    /// # Errors
-    /// As [`run`](Self::run).
-    #[doc(hidden)]
-    pub fn check(&self, worker: WorkerId, max_bytes: usize) -> Result<(), SendError> {
-        self.inbox(worker).check(max_bytes)
-    }
-
     /// Runs `job` on the thread of `worker`: right after the current callback if this is called in that worker, else
     /// when the worker reads its inbox.
     ///
@@ -156,33 +147,6 @@ impl Workers {
     /// [`SendError::Busy`] if the worker's inbox is full, [`SendError::Closed`] if the worker has ended.
     pub fn run(&self, worker: WorkerId, job: impl FnOnce(&mut Turn) + Send + 'static) -> Result<(), SendError> {
         self.inbox(worker).post(Command::Run(Box::new(job)))
-    }
-
-    /// As [`run`](Self::run), but `job` runs after everything that any thread has sent to `worker` before.
-    ///
-    /// The difference shows in a callback on `worker` itself. There, a job of `run` overtakes the jobs in the inbox.
-    /// With this method, the worker executes its inbox first. The jobs from the inbox may then run before the callback
-    /// has returned, as soon as the callback sends something.
-    ///
-    /// # Errors
-    /// As [`run`](Self::run).
-    pub fn run_in_order(
-        &self,
-        worker: WorkerId,
-        job: impl FnOnce(&mut Turn) + Send + 'static,
-    ) -> Result<(), SendError> {
-        let message_bytes = 0;
-        let is_refusable = true;
-        self.inbox(worker).post_in_order(Box::new(job), message_bytes, is_refusable)
-    }
-
-    /// As [`run`](Self::run), but also works if the worker's inbox is full. Use it only for jobs that must not be lost
-    /// and whose number is limited, for example if only one of its kind can be pending.
-    ///
-    /// # Errors
-    /// [`SendError::Closed`] if the worker has ended.
-    pub fn run_always(&self, worker: WorkerId, job: impl FnOnce(&mut Turn) + Send + 'static) -> Result<(), SendError> {
-        self.inbox(worker).post_even_if_full(Command::Run(Box::new(job)))
     }
 
     /// Runs `job` on every worker, as [`run`](Self::run) does on one.

@@ -172,7 +172,7 @@ impl Case<'_> {
     fn deadline(&self) -> Duration {
         match self.plan.end {
             End::Never => HORIZON,
-            End::Signal(at) | End::OwnFuture(at) | End::OwnShutdown(at) => at + manual_drain().within / 2 - MARGIN,
+            End::Signal(at) | End::OwnFuture(at) | End::OwnShutdown(at) => at + manual_drain().within() / 2 - MARGIN,
             End::Return(at) => at - MARGIN,
         }
     }

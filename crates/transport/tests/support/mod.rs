@@ -17,7 +17,9 @@ use wingbeat_testkit::PATIENCE;
 use wingbeat_transport::mount::Request;
 use wingbeat_transport::options::CheckOrigin;
 use wingbeat_transport::workers::{Turn, Workers};
-use wingbeat_transport::{Closed, Config, ConnectionHandle, Context, Handler, Info, Message, Server, SocketOptions};
+use wingbeat_transport::{
+    Closed, Config, ConnectionHandle, Context, Handler, Info, Message, MessageKind, SendError, Server, SocketOptions,
+};
 
 use self::clock::Clock;
 pub(crate) use self::server::TestServer;
@@ -47,6 +49,15 @@ pub(crate) fn config_with_kept_port() -> (Config, Option<socket2::Socket>) {
 /// Options without an idle timeout and without Pings, for any origin.
 pub(crate) fn options() -> SocketOptions {
     SocketOptions::default().with_idle_timeout(None).with_keep_alive(None).with_check_origin(CheckOrigin::Any)
+}
+
+/// Sends the text that `write` appends to the output, as channels send their replies.
+pub(crate) fn send_text_with(cx: &mut Context<'_>, write: impl FnOnce(&mut Vec<u8>)) -> Result<(), SendError> {
+    let written = cx.try_send_with(MessageKind::Text, |output| {
+        write(output);
+        Ok::<_, std::convert::Infallible>(())
+    });
+    written.map(drop)
 }
 
 /// Runs `job` in a turn of the first worker, and returns its result.

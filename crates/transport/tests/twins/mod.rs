@@ -103,8 +103,7 @@ fn the_application_panics() {
 fn the_server_shuts_down() {
     let scenario = |run: &mut Run| {
         if let Some(mut workers) = run.workers.take() {
-            let mut drain = Drain::default();
-            drain.within = Duration::from_secs(3600);
+            let drain = Drain::default().with_within(Duration::from_secs(3600));
             let drained = workers.drain(drain);
             run.receive();
             workers.clock().finish(drained);
