@@ -5,9 +5,8 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use wingbeat_websocket::deflate::{DeflateConfig, DeflatePool};
-use wingbeat_websocket::{
-    Message, MessageKind, Opcode, OwnedMessage, encode_server_frame, encode_server_frame_with, encode_server_header,
-};
+use wingbeat_websocket::hooks::{encode_server_frame_with, encode_server_header};
+use wingbeat_websocket::{Message, MessageKind, Opcode, OwnedMessage, encode_server_frame};
 
 /// An encoded message: a frame with header and payload, shared by all connections that receive it. A clone increments a
 /// reference count.

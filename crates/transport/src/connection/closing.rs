@@ -3,6 +3,7 @@
 
 use std::io;
 
+use wingbeat_websocket::hooks::IncompleteMessage;
 use wingbeat_websocket::{self as websocket, CloseCode, CloseFrame, ProtocolError, Role};
 
 use crate::closed::{Cause, Closed};

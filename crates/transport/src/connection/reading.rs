@@ -2,6 +2,8 @@
 
 use std::io;
 
+use wingbeat_websocket::hooks::{DirectInput, IncompleteMessage};
+
 use crate::closed::Cause;
 use crate::connection::life::{EndAction, InputEnd};
 use crate::connection::{Connection, ConnectionMut, InputVolume};

@@ -16,7 +16,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use wingbeat_websocket::deflate::Compression;
-use wingbeat_websocket::{Message, Opcode, encode_server_frame, encode_server_header};
+use wingbeat_websocket::hooks::encode_server_header;
+use wingbeat_websocket::{Message, Opcode, encode_server_frame};
 
 use crate::connection::deadlines::ticks;
 use crate::connection::{Connection, ConnectionMut};

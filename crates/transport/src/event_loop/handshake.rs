@@ -127,7 +127,7 @@ impl Handshakes {
         let limits = self.server.head_limits;
         // The head ends with the four bytes `\r\n\r\n`, of which up to three may be among the bytes that were checked.
         let fresh = &input[seen.saturating_sub(3).min(input.len())..];
-        if !may_complete_head(fresh) && input.len() <= limits.max_bytes {
+        if !may_complete_head(fresh) && input.len() <= limits.max_bytes() {
             return None;
         }
         let listener = Some(cx.connection_ref().listener);

@@ -3,7 +3,8 @@
 use std::net::SocketAddr;
 
 use http::uri::Scheme;
-use wingbeat_websocket::handshake::{Extension, offered_extensions, offered_subprotocols};
+use wingbeat_websocket::handshake::Extension;
+use wingbeat_websocket::hooks::{offered_extensions, offered_subprotocols};
 
 use crate::connection::quota::QuotaExceeded;
 use crate::id::WorkerId;

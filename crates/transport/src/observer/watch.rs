@@ -7,7 +7,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Instant;
 
-use wingbeat_websocket::{FrameFinder, ProtocolError, RawFrame};
+use wingbeat_websocket::hooks::FrameFinder;
+use wingbeat_websocket::{ProtocolError, RawFrame};
 
 use crate::id::ConnectionId;
 use crate::observer::{Direction, Exchange, Frame, Observer};

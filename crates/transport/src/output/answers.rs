@@ -10,7 +10,8 @@
 
 use std::ops::Range;
 
-use wingbeat_websocket::{Message, MessageKind, encode_server_frame, encode_server_frame_with, encode_server_header};
+use wingbeat_websocket::hooks::{encode_server_frame_with, encode_server_header};
+use wingbeat_websocket::{Message, MessageKind, encode_server_frame};
 
 use crate::output::SHARED_FROM_BYTES;
 

@@ -4,6 +4,8 @@
 //! An `InputCharge` is an amount of memory that is counted in the budget. A connection has one for the input that it
 //! keeps while reading is paused. Its `arrival` has another, for the large message that it is receiving.
 
+use wingbeat_websocket::hooks::IncompleteMessage;
+
 use crate::budget::{ArrivingMessage, InputBudget, InputCharge, MAX_WAIT, MessageProgress, MessageState};
 use crate::closed::EndLimit;
 use crate::connection::Connection;

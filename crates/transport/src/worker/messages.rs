@@ -11,6 +11,7 @@ use std::borrow::Cow;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
+use wingbeat_websocket::hooks::DirectInput;
 use wingbeat_websocket::{
     CloseFrame, Fragment, Message, MessageKind, OwnedMessage, ProtocolError, Received, ReceivedFragment,
 };

@@ -11,6 +11,7 @@ use std::task::{Context, Waker};
 use std::time::Instant;
 
 use parking_lot::Mutex;
+use wingbeat_websocket::hooks::IncompleteMessage;
 use wingbeat_websocket::{
     self as websocket, CloseCode, CloseFrame, Limits, OwnedMessage, ProtocolError, Received, ReceivedFragment, Role,
 };

@@ -11,6 +11,7 @@ use std::task::{Context, Poll};
 
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use wingbeat_websocket::hooks::IncompleteMessage;
 
 use super::state::{MemoryState, PendingWakers, SCARCE_BYTES, Transfer, change};
 use crate::budget::InputCharge;

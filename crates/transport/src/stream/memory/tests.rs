@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use wingbeat_websocket::hooks::IncompleteMessage;
 use wingbeat_websocket::{
     self as websocket, CloseCode, CloseFrame, Limits, Message, Opcode, OwnedMessage, Received, Role,
     encode_server_frame,
