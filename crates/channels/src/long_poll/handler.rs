@@ -165,10 +165,6 @@ impl Handler for SessionHandler {
     fn socket_id(&self) -> Option<&str> {
         self.handler.socket_id()
     }
-
-    fn needs_listener(&self) -> bool {
-        true
-    }
 }
 
 impl Drop for SessionHandler {
