@@ -93,8 +93,8 @@ mod worker;
 
 pub use api::{ApiOptions, RevokeError};
 pub use channel::{
-    Ask, AskError, CallError, Caller, Channel, ChannelHandle, Context, Info, Joined, Outcome, PushError, RawChannel,
-    RawContext, Reply, ReplyError, SocketRef, TryChannel,
+    Ask, AskError, CallError, Caller, Channel, ChannelHandle, Context, Info, Joined, Outcome, PushError, Reply,
+    ReplyError, SocketRef, TryChannel,
 };
 pub use config::{Config, ConfigError};
 pub use delivery::{BroadcastKey, DROPPED, KeyFn, WhenSlow};

@@ -48,7 +48,6 @@ mod presence;
 mod presence_cluster;
 mod presence_load;
 mod pubsub;
-mod raw;
 mod removals;
 mod repeated_joins;
 mod routing;

@@ -1,7 +1,6 @@
 //! Tests the test kit for applications (`wingbeat_channels::testing`), and what needs its paused clock, such as
 //! timeouts. Each row of `conformance/rows/channels.tsv` needs a test with its id in the name, such as `ch_x1`.
 
-use std::ops::ControlFlow;
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
@@ -14,9 +13,8 @@ use wingbeat_channels::testing::{
 };
 use wingbeat_channels::{
     Channel, ChannelStatus, Config, ConnectInfo, Context, Endpoint, Joined, MountOptions, Outcome, Params, Payload,
-    RawChannel, RawContext, RawEvent, Reason, Refusal, Routes, Socket, Topic,
+    RawEvent, Reason, Refusal, Routes, Socket, Topic,
 };
-use wingbeat_phoenix::{Message, Outgoing};
 
 #[derive(Default)]
 struct App {
@@ -32,7 +30,6 @@ impl Socket for UserSocket {
 
     fn channels(routes: &mut Routes<Self>) {
         routes.channel::<Room>("room:*");
-        routes.raw::<Raw>("raw:*");
     }
 
     async fn connect(params: &Params, cx: &ConnectInfo<App>) -> Result<Self, Refusal> {
@@ -376,33 +373,6 @@ async fn timeouts_follow_the_clock() {
     assert_eq!(socket.closed().await.value(), 1002);
     let idle = begun.elapsed();
     assert!(idle > Duration::from_secs(52) && idle < Duration::from_secs(61), "60 s after the join was sent: {idle:?}");
-}
-
-/// Replies to the join, and to nothing else.
-struct Raw;
-
-impl RawChannel for Raw {
-    type Socket = UserSocket;
-
-    fn join(message: &Message<'_>, cx: &mut RawContext<'_, UserSocket>) -> Option<Self> {
-        let (join_ref, message_ref, topic) = (message.join_ref.clone(), message.message_ref.clone(), &message.topic);
-        let payload = message.payload.to_payload();
-        cx.send(&Outgoing::Reply { join_ref, message_ref, topic, status: "ok", payload: Some(&payload) });
-        Some(Self)
-    }
-
-    fn handle_message(&mut self, _: &Message<'_>, _: &mut RawContext<'_, UserSocket>) -> ControlFlow<()> {
-        ControlFlow::Continue(())
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_client_of_raw_channels_can_close() {
-    let endpoint = TestEndpoint::start(endpoint());
-    let socket = endpoint.connect::<UserSocket>(json!({})).await.expect("let in");
-    socket.join("raw:a", json!({})).await.expect("admitted");
-    room(&socket, "room:a").await;
-    socket.close().await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,7 +1,6 @@
 //! Tests the renewal of a socket without `reauth`: the new socket replaces the old one, and its channels pass `join`
 //! again. The clock is paused. `expiry.rs` has the renewal itself.
 
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -11,7 +10,7 @@ use tokio::time::sleep;
 use wingbeat_channels::hooks::memory_client;
 use wingbeat_channels::testing::{TestEndpoint, TestSocket};
 use wingbeat_channels::*;
-use wingbeat_phoenix::{Message, PayloadRef};
+use wingbeat_phoenix::PayloadRef;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -40,7 +39,6 @@ impl Socket for User {
     fn channels(routes: &mut Routes<Self>) {
         routes.channel::<Document>("doc:*");
         routes.channel::<Counter>("count:*");
-        routes.raw::<RawAdmin>("raw:*");
     }
 
     async fn connect(params: &Params, _: &ConnectInfo<Self::State>) -> Result<Self, Refusal> {
@@ -174,20 +172,6 @@ impl Channel for Counter {
     async fn handle_in(&mut self, _: RawEvent, _: &mut Context<Self>) -> Outcome {
         self.0 += 1;
         Outcome::ok(json!({ "role": self.0.to_string() }))
-    }
-}
-
-struct RawAdmin;
-
-impl RawChannel for RawAdmin {
-    type Socket = User;
-
-    fn join(_: &Message<'_>, cx: &mut RawContext<'_, User>) -> Option<Self> {
-        (cx.topic().subtopic() == "open" || cx.socket().role == "admin").then_some(Self)
-    }
-
-    fn handle_message(&mut self, _: &Message<'_>, _: &mut RawContext<'_, User>) -> ControlFlow<()> {
-        ControlFlow::Continue(())
     }
 }
 
@@ -449,16 +433,6 @@ async fn a_channel_that_never_reads_the_socket_keeps_its_state() {
     scene.renew("user").await;
     scene.send("count:1", "add", json!({}));
     assert_eq!(scene.wait(SECOND).await[0], "2");
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_raw_channel_ends_only_if_it_has_read_the_socket() {
-    for (topic, expected) in [("raw:open", ""), ("raw:admins", "token_expired")] {
-        let scene = Scene::start("admin").await;
-        scene.send(topic, "phx_join", json!({}));
-        scene.renew("admin").await;
-        assert_eq!(scene.wait(SECOND).await[0], expected);
-    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,7 +8,6 @@ use wingbeat_transport as transport;
 
 use super::backpressure::SMALL_BYTES;
 use super::open_socket::OpenSocket;
-use super::slots::SlotStage;
 use crate::limits::{BucketKey, Limit, Rate, rate};
 use crate::refusal::Refusal;
 use crate::socket::story;
@@ -69,11 +68,7 @@ impl OpenSocket<'_> {
     /// Refuses a large message if the client's waiting messages would then exceed `max_waiting_bytes`. Even a message
     /// for an idle channel can stay in memory, because its callback may have to wait.
     fn admit_large(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) -> Admission {
-        let topic = message.topic.as_str();
-        let event = message.event.as_str();
-        let index = topic.and_then(|topic| self.find_slot(topic));
-        let is_raw = index.is_some_and(|index| matches!(self.slots[index].stage, SlotStage::Raw(..)));
-        if is_raw || event == Some(events::LEAVE) || self.has_space_for(message) {
+        if message.event.as_str() == Some(events::LEAVE) || self.has_space_for(message) {
             return Admission::Admitted;
         }
         self.refuse_as_busy(message, cx);

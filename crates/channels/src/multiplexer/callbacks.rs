@@ -89,15 +89,6 @@ impl OpenSocket<'_> {
                 }
                 self.queue_notification(index, busy, notification, cx);
             }
-            SlotStage::Raw(join, raw) => match notification {
-                Notification::Info(info) => self.inform_raw(index, join, raw, info, cx),
-                Notification::NewSocket(_) => self.renew_raw(index, join, raw, cx),
-                // Raw channels ignore these notifications: they set no alarms, intercept no broadcasts, enter no rooms,
-                // and have no callback for renewals.
-                Notification::Alarm(_) | Notification::Broadcast(_) | Notification::End(_) | Notification::Renewal => {
-                    self.slots[index].stage = SlotStage::Raw(join, raw);
-                }
-            },
             SlotStage::Vacant => {}
         }
     }

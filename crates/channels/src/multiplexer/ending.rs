@@ -91,7 +91,6 @@ impl OpenSocket<'_> {
         match self.slots.take(index) {
             SlotStage::Idle(join, actor) => self.close(index, &join, actor, &Reason::Kicked, cx),
             SlotStage::Busy(busy) => self.interrupt(index, busy, Reason::Kicked, cx),
-            SlotStage::Raw(join, raw) => self.kick_raw(index, &join, raw, cx),
             SlotStage::Vacant => {}
         }
     }

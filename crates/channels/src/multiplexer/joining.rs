@@ -26,7 +26,7 @@ use crate::delivery::BrokerSubscription;
 use crate::history::{HistoryRequest, Revocation};
 use crate::reason::Reason;
 use crate::refusal::Refusal;
-use crate::socket::{JoinChannel, JoinFunction, story};
+use crate::socket::{JoinChannel, story};
 
 /// The longest topic and the longest join_ref that a client may join with, in bytes. Binary frames carry at most 255
 /// bytes of each.
@@ -40,7 +40,7 @@ pub(super) const TOO_LONG: &str = "topic or join_ref too long";
 const UNAVAILABLE: &str = "unavailable";
 
 /// The reason for refusing a join whose callback has panicked, or whose reply cannot be encoded.
-pub(super) const CRASHED: &str = "join crashed";
+const CRASHED: &str = "join crashed";
 
 /// Whether the topic or the join_ref is too long. The server keeps both as long as the channel exists.
 pub(super) fn is_too_long(join: &Message<'_>) -> bool {
@@ -104,7 +104,7 @@ impl OpenSocket<'_> {
     /// also finishes the join.
     fn begin_join(&mut self, attempt: &mut JoinAttempt<'_>, cx: &mut transport::Context<'_>) -> Result<(), JoinHalt> {
         let message = attempt.message;
-        let (name, entry) = self.find_route(message)?;
+        let (name, callback) = self.find_route(message)?;
         self.check_limits(name, message)?;
 
         // A join that replaces another needs no more memory, and one that has waited for the broker is admitted
@@ -115,7 +115,7 @@ impl OpenSocket<'_> {
             return Err(JoinHalt::Full);
         }
 
-        let topic = self.scope(name, entry, message);
+        let topic = self.socket.scope(name, message.payload);
         if let Some(old) = &mut attempt.replaces
             && let Some(old_topic) = attempt.replaced_topic
             && *old_topic != topic
@@ -130,13 +130,6 @@ impl OpenSocket<'_> {
         }
 
         let at_broker = self.subscribe_at_broker(&topic, attempt)?;
-        let callback = match entry {
-            JoinFunction::Channel(callback) => callback,
-            JoinFunction::Raw(callback) => {
-                self.join_raw(topic, at_broker, callback, message, cx);
-                return Ok(());
-            }
-        };
         let history = self.read_history_request(&topic, message, cx)?;
         let joining = self.begin_joining(&topic, attempt, history, at_broker);
         let (joining, done) = self.call_join(callback, &topic, joining, message)?;
@@ -247,7 +240,7 @@ impl OpenSocket<'_> {
     }
 
     /// Returns the topic as the client names it, and the function with which the matching route joins it.
-    fn find_route<'m>(&self, message: &'m Message<'_>) -> Result<(&'m str, JoinFunction), JoinHalt> {
+    fn find_route<'m>(&self, message: &'m Message<'_>) -> Result<(&'m str, JoinChannel), JoinHalt> {
         let routes = &self.client.mounted.routes;
         if let Some(name) = message.topic.as_str()
             && !Revocation::reserves(name)
@@ -279,15 +272,6 @@ impl OpenSocket<'_> {
             return Err(JoinHalt::Refused("too many channels joined".into()));
         }
         Ok(())
-    }
-
-    /// Converts the name that the client has joined to the topic that the server uses; see `Socket::scope`. A raw
-    /// channel keeps the name.
-    fn scope(&self, name: &str, entry: JoinFunction, message: &Message<'_>) -> Topic {
-        match entry {
-            JoinFunction::Channel(_) => self.socket.scope(name, message.payload),
-            JoinFunction::Raw(_) => name.into(),
-        }
     }
 
     /// Returns this node's subscription to `topic` at the broker, if it needs no confirmation. Otherwise the join waits

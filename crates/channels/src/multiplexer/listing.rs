@@ -66,7 +66,7 @@ fn channels(state: &SocketState) -> Vec<ListedChannel> {
 
 fn status(slot: &TopicSlot) -> ChannelStatus {
     match &slot.stage {
-        SlotStage::Idle(..) | SlotStage::Raw(..) | SlotStage::Vacant => ChannelStatus::Joined,
+        SlotStage::Idle(..) | SlotStage::Vacant => ChannelStatus::Joined,
         SlotStage::Busy(busy) => match busy.activity {
             TaskActivity::Subscribing(_) | TaskActivity::Joining(_) | TaskActivity::Replacing { .. } => {
                 ChannelStatus::Joining

@@ -25,7 +25,6 @@
 //! - An *instance* is the number of a channel within its connection. Each join gets a new number, so a late event for
 //!   an ended channel does not reach a newer channel in the same topic.
 //! - An *info* is a message for a channel that comes from the application, and not from the client.
-//! - A *raw* channel gets every message of its topic unchanged, and sends all replies itself.
 //! - A channel is *dismissed* if its client was kicked from the topic or its credentials have expired.
 
 mod access;
@@ -48,7 +47,6 @@ mod membership;
 mod open_questions;
 mod open_socket;
 mod questions;
-mod raw;
 mod recovery;
 mod rejoining;
 mod shortcut;

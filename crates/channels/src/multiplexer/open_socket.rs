@@ -253,12 +253,11 @@ impl OpenSocket<'_> {
             return;
         }
         // Refuse a join that is too long before it can replace the topic's present channel.
-        let is_raw = matches!(self.slots[index].stage, SlotStage::Raw(..));
-        if event == Some(events::JOIN) && !is_raw && is_too_long(message) {
+        if event == Some(events::JOIN) && is_too_long(message) {
             return self.refuse(&message.join_ref, message, TOO_LONG, cx);
         }
         // A channel that does not know this event would crash, or relay it.
-        if event == Some(events::PRESENCE) && !is_raw && !self.client.mounted.options.takes_presence_states {
+        if event == Some(events::PRESENCE) && !self.client.mounted.options.takes_presence_states {
             return self.refuse(&message.join_ref, message, NO_PRESENCE_STATES, cx);
         }
 
@@ -280,7 +279,6 @@ impl OpenSocket<'_> {
                     self.deliver(index, join, actor, message, check, cx);
                 }
             }
-            SlotStage::Raw(join, raw) => self.deliver_raw(index, join, raw, message, cx),
             SlotStage::Vacant => {}
         }
     }
@@ -421,11 +419,6 @@ impl OpenSocket<'_> {
         let mut permits = None;
         for slot in self.slots.drain() {
             match slot.stage {
-                SlotStage::Raw(join, raw) => {
-                    self.leave_topic(&slot.topic, &join, cx);
-                    // The connection is closed, so the closure discards any message that `handle_end` sends.
-                    raw.handle_end(reason.clone(), &mut |_| {});
-                }
                 SlotStage::Idle(join, actor) => {
                     self.leave_topic(&slot.topic, &join, cx);
                     self.terminate(&slot.topic, join.instance, actor, reason);

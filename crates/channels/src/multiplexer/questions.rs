@@ -103,14 +103,12 @@ impl OpenSocket<'_> {
     }
 
     /// Replies to a `phx_answer` that answers no open question, and returns `true`. Returns `false` if the channel must
-    /// get the message instead: raw channels get every message, and a route that has never asked a question may use the
-    /// event for something else.
+    /// get the message instead: a route that has never asked a question may use the event for something else.
     #[cold]
     pub(super) fn ignore_answer(&self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) -> bool {
         let slot = &self.slots[index];
         let route = self.client.mounted.routes.find(self.socket.unscope(&slot.topic));
-        let is_raw = matches!(slot.stage, SlotStage::Raw(..));
-        if is_raw || !route.is_some_and(|route| route.has_asked.load(Ordering::Relaxed)) {
+        if !route.is_some_and(|route| route.has_asked.load(Ordering::Relaxed)) {
             return false;
         }
         if let Some(join) = slot.join()

@@ -11,7 +11,7 @@ use wingbeat_phoenix::{MessageBuf, Ref, RefBuf, Topic};
 
 use super::mailbox::Mailbox;
 use super::recovery::RecoveryRequest;
-use crate::channel::{Actor, AnyRawChannel, CallbackTask, QueuedWork};
+use crate::channel::{Actor, CallbackTask, QueuedWork};
 use crate::delivery::{BrokerSubscription, Interest, MemberIndex};
 use crate::reason::Reason;
 
@@ -29,7 +29,7 @@ impl TopicSlot {
     /// `Vacant`.
     pub(super) fn instance(&self) -> Option<u32> {
         match &self.stage {
-            SlotStage::Idle(join, _) | SlotStage::Raw(join, _) => Some(join.instance),
+            SlotStage::Idle(join, _) => Some(join.instance),
             SlotStage::Busy(busy) => Some(busy.instance),
             SlotStage::Vacant => None,
         }
@@ -38,7 +38,7 @@ impl TopicSlot {
     /// The join of the channel, if it has joined and is not ending.
     pub(super) fn join(&self) -> Option<&ActiveJoin> {
         match &self.stage {
-            SlotStage::Idle(join, _) | SlotStage::Raw(join, _) => Some(join),
+            SlotStage::Idle(join, _) => Some(join),
             SlotStage::Busy(busy) => match &busy.activity {
                 TaskActivity::Handling(join, _) => Some(join),
                 TaskActivity::Subscribing(_)
@@ -55,8 +55,6 @@ impl TopicSlot {
 pub(super) enum SlotStage {
     /// A channel without a running callback.
     Idle(ActiveJoin, Box<dyn Actor>),
-    /// A raw channel, whose callbacks never wait.
-    Raw(ActiveJoin, Box<dyn AnyRawChannel>),
     /// A callback waits in a task.
     Busy(Box<Busy>),
     /// A placeholder while the real value is moved out of its `TopicSlot`: while a callback is polled, or just before

@@ -6,16 +6,14 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use wingbeat_phoenix::Message;
 use wingbeat_phoenix::hooks::TopicPattern;
 
 use super::Socket;
 #[cfg(feature = "typescript")]
 use super::declared_types::ChannelTypes;
+use crate::channel::Channel;
 use crate::channel::actor::Activation;
 use crate::channel::joined::{JoinRequest, join};
-use crate::channel::raw::{AnyRawChannel, RawChannelPanic, RawJoin, SendFrame, join_raw};
-use crate::channel::{Channel, RawChannel};
 use crate::delivery::{SlowPolicy, WhenSlow};
 use crate::limits::Rate;
 use crate::telemetry::RouteHistograms;
@@ -44,7 +42,7 @@ pub(crate) struct RouteTable {
 /// A topic pattern, and how to join its channel.
 pub(crate) struct Route {
     pattern: TopicPattern,
-    pub(crate) entry: JoinFunction,
+    pub(crate) entry: JoinChannel,
     /// Whether the route's channel intercepts broadcasts.
     intercepts: bool,
     pub(crate) assigns: Option<Box<dyn Any + Send + Sync>>,
@@ -146,19 +144,8 @@ impl RouteOptions {
     }
 }
 
-/// The function that joins a topic of a route, for a channel or for a raw channel.
-#[derive(Clone, Copy)]
-pub(crate) enum JoinFunction {
-    Channel(JoinChannel),
-    Raw(JoinRaw),
-}
-
 /// Begins the `join` of a channel.
 pub(crate) type JoinChannel = fn(JoinRequest<'_>) -> Activation;
-
-/// Joins a raw channel. The first argument is the client, for [`TypedClient::of`](super::TypedClient::of).
-pub(crate) type JoinRaw =
-    fn(&dyn Any, RawJoin, &Message<'_>, SendFrame<'_>) -> Result<Option<Box<dyn AnyRawChannel>>, RawChannelPanic>;
 
 impl<S: Socket> Routes<S> {
     pub(crate) fn declared() -> RouteTable {
@@ -182,7 +169,7 @@ impl<S: Socket> Routes<S> {
     /// If `pattern` has a `*` anywhere but at its end. This happens while the endpoint is built.
     #[track_caller]
     pub fn channel<C: Channel<Socket = S>>(&mut self, pattern: &str) -> &mut RouteOptions {
-        self.table.add(pattern, JoinFunction::Channel(join::<C>), !C::INTERCEPT.is_empty(), None)
+        self.table.add(pattern, join::<C>, !C::INTERCEPT.is_empty(), None)
     }
 
     /// As [`channel`](Self::channel), with a value that [`Context::assigns`](crate::Context::assigns) returns in all
@@ -209,16 +196,7 @@ impl<S: Socket> Routes<S> {
         pattern: &str,
         assigns: impl Any + Send + Sync,
     ) -> &mut RouteOptions {
-        self.table.add(pattern, JoinFunction::Channel(join::<C>), !C::INTERCEPT.is_empty(), Some(Box::new(assigns)))
-    }
-
-    /// Serves the topics that match `pattern` with a raw channel, which sends all replies itself.
-    ///
-    /// # Panics
-    /// As [`channel`](Self::channel).
-    #[track_caller]
-    pub fn raw<R: RawChannel<Socket = S>>(&mut self, pattern: &str) -> &mut RouteOptions {
-        self.table.add(pattern, JoinFunction::Raw(join_raw::<R>), false, None)
+        self.table.add(pattern, join::<C>, !C::INTERCEPT.is_empty(), Some(Box::new(assigns)))
     }
 }
 
@@ -236,7 +214,7 @@ impl RouteTable {
     fn add(
         &mut self,
         pattern: &str,
-        entry: JoinFunction,
+        entry: JoinChannel,
         intercepts: bool,
         assigns: Option<Box<dyn Any + Send + Sync>>,
     ) -> &mut RouteOptions {

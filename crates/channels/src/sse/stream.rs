@@ -102,7 +102,7 @@ impl SseStream {
                 break;
             } else {
                 let Poll::Ready(lines) = self.poll_lines(cx) else {
-                    // A raw channel sends no position. The reply to a heartbeat ends the wait in that case.
+                    // A topic may not send its position right away. The reply to a heartbeat then ends the wait.
                     if progress.awaited == AwaitedMessages::Positions && !progress.has_sent_heartbeat {
                         progress.has_sent_heartbeat = true;
                         self.send(HEARTBEAT);

@@ -77,8 +77,8 @@ enum StreamJoinStage {
 pub(super) enum AwaitedMessages {
     #[default]
     Replies,
-    /// The stream waits for each topic's `phx_history`, which has the client's position. A raw channel sends none, so
-    /// the reply to a heartbeat ends this wait, too.
+    /// The stream waits for each topic's `phx_history`, which has the client's position. The reply to a heartbeat ends
+    /// this wait, too.
     Positions,
     Nothing,
 }

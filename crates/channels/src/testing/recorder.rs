@@ -51,7 +51,7 @@ pub(super) struct RecordedEvents {
     pub(super) subscribed: HashMap<Topic, Interest>,
     pub(super) broadcasts: VecDeque<RecordedBroadcast>,
     /// The successful joins that their `TestSocket` has not taken yet. It takes them to know which channels `close`
-    /// must wait for. Raw channels are not included, because observers are not told of their end.
+    /// must wait for.
     pub(super) joined: Vec<(ConnectionId, Topic)>,
     pub(super) terminated: Vec<(ConnectionId, Topic)>,
     refusal: Option<Refusal>,

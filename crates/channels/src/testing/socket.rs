@@ -184,8 +184,7 @@ impl TestSocket {
         client.kit.drive(|cx| client.receive(cx).poll_close_code(client)).await
     }
 
-    /// Closes the connection from the client's side, and waits until all its channels have terminated. By then,
-    /// `handle_end` of its raw channels has run, too.
+    /// Closes the connection from the client's side, and waits until all its channels have terminated.
     ///
     /// # Panics
     /// If that takes more than 5 s.

@@ -275,22 +275,6 @@ async fn a_late_answer_does_not_end_a_typed_channel_on_a_node_that_has_not_asked
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_raw_channel_gets_every_message_but_an_awaited_answer() {
-    let scene = Scene::start().await;
-    let raw = scene.join("raw:1").await;
-    scene.ask();
-    let answer = ok(&next_id(&raw).await, 1);
-    for status in ["ok", "raw"] {
-        let answer = raw.push("phx_answer", &answer);
-        assert_reply!(raw, answer, status);
-    }
-    scene.ask();
-    next_id(&raw).await;
-    raw.leave();
-    assert_eq!(scene.notes().await, ["1", super::ENDED]);
-}
-
-#[tokio::test(start_paused = true)]
 async fn the_kit_answers_null_for_a_reply_without_a_payload() {
     let scene = Scene::start().await;
     let doc = scene.join("doc:1").await;

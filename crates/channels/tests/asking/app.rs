@@ -1,6 +1,5 @@
 //! An application whose channels ask their clients questions, and record the results.
 
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -10,9 +9,8 @@ use tokio::sync::Semaphore;
 use wingbeat_channels::hooks::{self, Recipient};
 use wingbeat_channels::{
     Ask, Channel, ChannelHandle, Config, ConnectInfo, Context, Endpoint, Joined, MountOptions, Outcome, Params,
-    Payload, Rate, RawChannel, RawContext, RawEvent, Reason, Refusal, Routes, Socket, Topic, WhenSlow,
+    Payload, Rate, RawEvent, Reason, Refusal, Routes, Socket, Topic, WhenSlow,
 };
-use wingbeat_phoenix::{Message, Outgoing};
 
 /// Longer than any test.
 pub(crate) const HOUR: Duration = Duration::from_secs(3600);
@@ -69,7 +67,6 @@ impl Socket for User {
             .with_when_slow(WhenSlow::DropOldest)
             .with_max_unsent_broadcasts(4, 48 << 10);
         routes.channel::<Typed>("typed:*");
-        routes.raw::<Echo>("raw:*");
     }
 
     async fn connect(params: &Params, _: &ConnectInfo<Arc<App>>) -> Result<Self, Refusal> {
@@ -171,28 +168,5 @@ impl Channel for Typed {
 
     async fn handle_in(&mut self, Only::Ping: Only, _: &mut Context<Self>) -> Outcome {
         Outcome::ok(json!({}))
-    }
-}
-
-/// A raw channel. It replies with the status `ok` to its join, and with `raw` to every other message.
-struct Echo;
-
-fn reply(status: &str, message: &Message<'_>, cx: &mut RawContext<'_, User>) {
-    let (join_ref, message_ref) = (message.join_ref.clone(), message.message_ref.clone());
-    cx.send(&Outgoing::Reply { join_ref, message_ref, topic: &message.topic, status, payload: None });
-}
-
-impl RawChannel for Echo {
-    type Socket = User;
-
-    fn join(message: &Message<'_>, cx: &mut RawContext<'_, User>) -> Option<Self> {
-        *cx.state().handle.lock() = Some(cx.handle());
-        reply("ok", message, cx);
-        Some(Self)
-    }
-
-    fn handle_message(&mut self, message: &Message<'_>, cx: &mut RawContext<'_, User>) -> ControlFlow<()> {
-        reply("raw", message, cx);
-        if message.event.as_str() == Some("phx_leave") { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 }

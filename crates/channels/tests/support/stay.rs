@@ -1,8 +1,7 @@
 //! Channels that do what their client asks for: the payload of the join ([`Behaviour`]) sets timeouts, and where to
 //! panic or to wait at the gate. The test opens the gate, and reads the log of what happened. Also a channel that
-//! expires, and a raw channel that repeats what it gets.
+//! expires.
 
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
@@ -12,10 +11,8 @@ use serde_json::json;
 use tokio::sync::Semaphore;
 use wingbeat_channels::{
     Caller, Channel, ChannelHandle, Config, ConnectInfo, Context, Control, Endpoint, EndpointHandle, Info, Joined,
-    MountOptions, Outcome, Params, Payload, RawChannel, RawContext, RawEvent, Reason, Refusal, Reply, Routes, Socket,
-    Topic, not_found,
+    MountOptions, Outcome, Params, Payload, RawEvent, Reason, Refusal, Reply, Routes, Socket, Topic, not_found,
 };
-use wingbeat_phoenix::{Message, Outgoing};
 use wingbeat_testkit::PATIENCE;
 use wingbeat_transport::SendError;
 
@@ -95,7 +92,6 @@ impl Socket for StaySocket {
         routes.channel_with::<Stay>("red:*", Colour("red"));
         routes.channel_with::<Stay>("odd:*", 7_u8);
         routes.channel::<Expiring>("fleeting");
-        routes.raw::<Parrot>("parrot:*");
     }
 
     async fn connect(params: &Params, cx: &ConnectInfo<StayState>) -> Result<Self, Refusal> {
@@ -358,68 +354,5 @@ impl Channel for Expiring {
 
     async fn handle_in(&mut self, _: RawEvent, _: &mut Context<Self>) -> Outcome {
         Reply::status("handled").into()
-    }
-}
-
-/// A raw channel that replies to everything, with the refs of each message.
-pub struct Parrot {
-    count: u64,
-    log: Sender<String>,
-}
-
-fn answer(message: &Message<'_>, status: &str, cx: &mut RawContext<'_, StaySocket>) {
-    let (join_ref, message_ref, topic) = (message.join_ref.clone(), message.message_ref.clone(), &message.topic);
-    let payload = message.payload.to_payload();
-    cx.send(&Outgoing::Reply { join_ref, message_ref, topic, status, payload: Some(&payload) });
-}
-
-impl RawChannel for Parrot {
-    type Socket = StaySocket;
-
-    fn join(message: &Message<'_>, cx: &mut RawContext<'_, StaySocket>) -> Option<Self> {
-        match cx.topic().subtopic() {
-            "panic" => panic!("asked for"),
-            "deny" => {
-                answer(message, "error", cx);
-                None
-            }
-            _ => {
-                answer(message, "welcome", cx);
-                let _ = cx.state().handles.send(cx.handle());
-                Some(Self { count: 0, log: cx.socket().log.clone() })
-            }
-        }
-    }
-
-    fn handle_message(&mut self, message: &Message<'_>, cx: &mut RawContext<'_, StaySocket>) -> ControlFlow<()> {
-        self.count += 1;
-        match message.event.as_str() {
-            Some("phx_leave") => {
-                answer(message, "farewell", cx);
-                return ControlFlow::Break(());
-            }
-            Some("crash") => panic!("asked for"),
-            Some("inform") => cx.handle().info(self.count).expect("the worker lives"),
-            event => answer(message, event.unwrap_or("?"), cx),
-        }
-        ControlFlow::Continue(())
-    }
-
-    fn handle_info(&mut self, info: Info, cx: &mut RawContext<'_, StaySocket>) -> ControlFlow<()> {
-        let info = match info.take::<Count>() {
-            Ok(Count(caller)) => {
-                caller.answer(self.count);
-                return ControlFlow::Break(());
-            }
-            Err(info) => info,
-        };
-        let payload = Payload::json(&json!({ "count": info.take::<u64>().expect("a count") })).expect("JSON");
-        let topic = cx.topic().clone();
-        cx.send(&Outgoing::Broadcast { topic: &topic, event: "informed", payload: &payload });
-        ControlFlow::Continue(())
-    }
-
-    fn handle_end(&mut self, reason: Reason, cx: &mut RawContext<'_, StaySocket>) {
-        let _ = self.log.send(format!("{} {reason}", cx.topic()));
     }
 }
