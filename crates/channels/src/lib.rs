@@ -63,6 +63,7 @@ mod header_parts;
 mod history;
 #[doc(hidden)]
 pub mod hooks;
+mod info;
 mod limits;
 mod long_poll;
 mod mount;
@@ -93,8 +94,8 @@ mod worker;
 
 pub use api::{ApiOptions, RevokeError};
 pub use channel::{
-    Ask, AskError, CallError, Caller, Channel, ChannelHandle, Context, Info, Joined, Outcome, PushError, Reply,
-    ReplyError, SocketRef, TryChannel,
+    Ask, AskError, CallError, Caller, Channel, ChannelHandle, Context, Joined, Outcome, PushError, Reply, ReplyError,
+    SocketRef, TryChannel,
 };
 pub use config::{Config, ConfigError};
 pub use delivery::{BroadcastKey, DROPPED, KeyFn, WhenSlow};
@@ -102,6 +103,7 @@ pub use endpoint::{Endpoint, Running};
 pub use error::Error;
 pub use handle::{ChannelStatus, EndpointHandle, ListedChannel, ListedSocket};
 pub use history::History;
+pub use info::Info;
 pub use limits::{Limit, Rate, RateError, RateLimits};
 pub use long_poll::LongPollOptions;
 pub use params::{Param, Params, ParamsError};

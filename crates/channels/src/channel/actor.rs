@@ -13,9 +13,9 @@ use wingbeat_phoenix::{Message, Name, Payload, PayloadRef, Ref, RefBuf};
 
 use super::expiry::ChannelExpiry;
 use super::forwarder::ForwardedOutcome;
-use super::info::Info;
 use super::outcome::Outcome;
 use crate::delivery::Intercepted;
+use crate::info::Info;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 

@@ -8,9 +8,9 @@ use wingbeat_phoenix::RefBuf;
 use super::alarm::FiredAlarm;
 use super::expiry::ChannelExpiry;
 use super::forwarder::PushForwarder;
-use super::info::Info;
 use super::question::Question;
 use super::task::TaskReport;
+use crate::info::Info;
 use crate::refusal::Refusal;
 use crate::socket::Renewed;
 

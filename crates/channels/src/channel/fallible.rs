@@ -7,10 +7,10 @@ use tracing::Level;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{FromEvent, Payload, PayloadError, Topic};
 
-use super::info::Info;
 use super::outcome::Outcome;
 use super::{Channel, Context, Joined};
 use crate::delivery::{Delivery, Intercepted};
+use crate::info::Info;
 use crate::presence::TrackError;
 use crate::reason::Reason;
 use crate::refusal::Refusal;

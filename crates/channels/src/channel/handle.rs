@@ -10,10 +10,10 @@ use wingbeat_transport::workers::timeout;
 use wingbeat_transport::{ConnectionHandle, SendError};
 
 use super::command::ChannelCommand;
-use super::info::Info;
 use super::lineage::Lineage;
 use super::outcome::Reply;
 use crate::delivery::{Author, MemberId, SubscriberId};
+use crate::info::Info;
 use crate::serializers::encode;
 use crate::worker::{CheckedUpTo, LocalDelivery, post};
 

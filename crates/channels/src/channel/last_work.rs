@@ -9,7 +9,7 @@ use wingbeat_phoenix::MessageBuf;
 use wingbeat_transport::hooks::InputCharge;
 
 use super::forwarder::ForwardedOutcome;
-use super::info::Info;
+use crate::info::Info;
 
 /// An event or info that was queued behind a waiting callback. The channel handles it even after its connection has
 /// ended.

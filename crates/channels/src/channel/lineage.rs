@@ -16,8 +16,8 @@ use parking_lot::Mutex;
 use wingbeat_transport::SendError;
 
 use super::expiry::ChannelExpiry;
-use super::info::Info;
 use crate::delivery::MemberId;
+use crate::info::Info;
 
 tokio::task_local! {
     /// The channel whose repeated `join` is being polled.

@@ -1,7 +1,7 @@
 //! A channel: one client that has joined one topic. [`TryChannel`] repeats every item of [`Channel`], so the two change
 //! together.
 
-pub(crate) mod actor;
+mod actor;
 mod after_reply;
 mod alarm;
 mod ask;
@@ -15,8 +15,7 @@ mod fallible;
 mod forwarder;
 mod grace;
 mod handle;
-mod info;
-pub(crate) mod joined;
+mod joined;
 mod last_work;
 mod lineage;
 mod outcome;
@@ -24,6 +23,7 @@ mod question;
 mod repeat;
 mod repeatable;
 mod right;
+mod routes;
 mod task;
 mod tracking;
 
@@ -38,7 +38,6 @@ pub use fallible::TryChannel;
 pub use forwarder::{ForwardedOutcome, PushForwarder};
 pub(crate) use grace::ShutdownGrace;
 pub use handle::{CallError, Caller, ChannelHandle, ReplyError, SocketRef};
-pub use info::Info;
 pub(crate) use joined::JoinRequest;
 pub use joined::Joined;
 pub(crate) use last_work::{LastWork, QueuedWork};
@@ -46,12 +45,14 @@ pub use outcome::{Outcome, Reply};
 pub use question::AskError;
 pub(crate) use question::{Asker, MAX_OPEN_QUESTIONS, Question};
 pub(crate) use right::AccessRight;
+pub(crate) use routes::JoinChannel;
 pub(crate) use task::{CallbackTask, SpareTask, TaskReport, TimeLimit};
 use tracing::Level;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{FromEvent, Payload, Topic};
 
 use crate::delivery::{Delivery, Intercepted};
+use crate::info::Info;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 use crate::socket::Socket;

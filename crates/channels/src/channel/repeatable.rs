@@ -11,9 +11,9 @@ use serde_json::value::RawValue;
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::hooks::{ClientCharge, ServerMemory};
 
-use super::info::Info;
 use super::lineage::{JoinStage, Lineage, RoutedInfo};
 use super::{Channel, Context};
+use crate::info::Info;
 use crate::presence::Tracked;
 
 /// The largest join payload that a channel keeps, in bytes. With a larger one, the client has to rejoin at a renewal.

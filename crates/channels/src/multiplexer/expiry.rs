@@ -19,8 +19,9 @@ use super::mailbox::Notification;
 use super::open_socket::OpenSocket;
 use super::slots::TopicSlot;
 use crate::channel::{
-    ChannelCommand, ChannelExpiry, ExpiryAlarm, ExpiryPlan, FiredAlarm, Info, RenewalResult, next_reminder,
+    ChannelCommand, ChannelExpiry, ExpiryAlarm, ExpiryPlan, FiredAlarm, RenewalResult, next_reminder,
 };
+use crate::info::Info;
 use crate::limits::{Rate, rate};
 use crate::refusal::{Refusal, to_millis};
 use crate::socket::{KeptRequest, MountState, Renewed, story};

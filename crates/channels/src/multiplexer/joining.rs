@@ -21,12 +21,12 @@ use super::open_socket::OpenSocket;
 use super::recovery::RecoveryRequest;
 use super::slots::{ActiveJoin, JoinRef, Joining, SlotStage, Subscribing, TaskActivity};
 use crate::callback::poll_once;
-use crate::channel::{Activation, Actor, CallbackEnd, JoinRequest, TimeLimit};
+use crate::channel::{Activation, Actor, CallbackEnd, JoinChannel, JoinRequest, TimeLimit};
 use crate::delivery::BrokerSubscription;
 use crate::history::{HistoryRequest, Revocation};
 use crate::reason::Reason;
 use crate::refusal::Refusal;
-use crate::socket::{JoinChannel, story};
+use crate::socket::story;
 
 /// The longest topic and the longest join_ref that a client may join with, in bytes. Binary frames carry at most 255
 /// bytes of each.
@@ -246,7 +246,7 @@ impl OpenSocket<'_> {
             && !Revocation::reserves(name)
             && let Some(route) = routes.find(name)
         {
-            return Ok((name, route.entry));
+            return Ok((name, route.join_function()));
         }
 
         if let Some(suppressed) = self.client.mounted.unmatched_log.admit().map(NonZero::new) {

@@ -17,8 +17,9 @@ use tokio::time::Instant;
 use wingbeat_base::ExpiryTime;
 use wingbeat_phoenix::{Message, MessageBuf, Ref, events};
 
-use crate::channel::{ChannelExpiry, FiredAlarm, ForwardedOutcome, Info, QueuedWork};
+use crate::channel::{ChannelExpiry, FiredAlarm, ForwardedOutcome, QueuedWork};
 use crate::delivery::{Broadcast, Intercepted};
+use crate::info::Info;
 use crate::socket::MountOptions;
 
 /// How many infos and broadcasts may wait for one channel. One more ends the channel. Alarms do not count, because the

@@ -67,8 +67,9 @@ use wingbeat_transport::{self as transport, Cause, Closed, Handler};
 use wingbeat_websocket::CloseCode;
 
 use crate::callback::discard;
-use crate::channel::{ChannelCommand, Info};
+use crate::channel::ChannelCommand;
 use crate::delivery::{RemovalCause, SOCKET, SocketCommand};
+use crate::info::Info;
 use crate::limits::CountedConnection;
 use crate::reason::Reason;
 use crate::serializers::{SerializerId, with_scratch};

@@ -21,7 +21,7 @@ pub use login_time::LoginTime;
 pub(crate) use options::DEFAULT_TIMEOUT;
 pub use options::MountOptions;
 pub(crate) use renewal::{KeptRequest, Renewal, Renewed, expiry_of};
-pub(crate) use routes::{JoinChannel, RouteTable};
+pub(crate) use routes::{Route, RouteTable};
 pub use routes::{RouteOptions, Routes};
 pub(crate) use session::SessionHook;
 pub use session::SessionRequest;

@@ -20,7 +20,7 @@ use wingbeat_transport::mount::PathParams;
 
 use super::{ConnectInfo, LoginTime, MountState, Socket, TypedClient};
 use crate::callback::catch;
-use crate::channel::Info;
+use crate::info::Info;
 use crate::params::Params;
 use crate::refusal::Refusal;
 use crate::token::TokenError;

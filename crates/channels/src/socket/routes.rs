@@ -1,5 +1,5 @@
 //! The routes from topics to channels, and their options for rate limits and slow clients. The first route that matches
-//! wins, so their order counts.
+//! wins, so their order counts. `channel/routes.rs` has the methods that add a channel.
 
 use std::any::{Any, type_name};
 use std::marker::PhantomData;
@@ -12,8 +12,6 @@ use super::Socket;
 #[cfg(feature = "typescript")]
 use super::declared_types::ChannelTypes;
 use crate::channel::Channel;
-use crate::channel::actor::Activation;
-use crate::channel::joined::{JoinRequest, join};
 use crate::delivery::{SlowPolicy, WhenSlow};
 use crate::limits::Rate;
 use crate::telemetry::RouteHistograms;
@@ -29,7 +27,7 @@ use crate::telemetry::RouteHistograms;
 /// # }
 /// ```
 pub struct Routes<S: Socket> {
-    table: RouteTable,
+    pub(crate) table: RouteTable,
     socket: PhantomData<fn(S)>,
 }
 
@@ -42,7 +40,8 @@ pub(crate) struct RouteTable {
 /// A topic pattern, and how to join its channel.
 pub(crate) struct Route {
     pattern: TopicPattern,
-    pub(crate) entry: JoinChannel,
+    /// The function that begins the channel's `join`. Its type belongs to `channel/routes.rs`, a layer above.
+    pub(crate) join: Box<dyn Any + Send + Sync>,
     /// Whether the route's channel intercepts broadcasts.
     intercepts: bool,
     pub(crate) assigns: Option<Box<dyn Any + Send + Sync>>,
@@ -144,59 +143,12 @@ impl RouteOptions {
     }
 }
 
-/// Begins the `join` of a channel.
-pub(crate) type JoinChannel = fn(JoinRequest<'_>) -> Activation;
-
 impl<S: Socket> Routes<S> {
     pub(crate) fn declared() -> RouteTable {
         let table = RouteTable { socket_name: type_name::<S>(), routes: Vec::new() };
         let mut routes = Self { table, socket: PhantomData };
         S::channels(&mut routes);
         routes.table.finish()
-    }
-
-    /// Serves the topics that match `pattern` with the channel `C`. A pattern is an exact topic, or a prefix such as
-    /// `chat:*`. The first pattern that matches wins.
-    ///
-    /// ```
-    /// # use wingbeat_channels::*;
-    /// # fn example<S: Socket, ChatChannel: Channel<Socket = S>>(routes: &mut Routes<S>) {
-    /// routes.channel::<ChatChannel>("chat:*").with_rate_limit(Rate::per_second(20));
-    /// # }
-    /// ```
-    ///
-    /// # Panics
-    /// If `pattern` has a `*` anywhere but at its end. This happens while the endpoint is built.
-    #[track_caller]
-    pub fn channel<C: Channel<Socket = S>>(&mut self, pattern: &str) -> &mut RouteOptions {
-        self.table.add(pattern, join::<C>, !C::INTERCEPT.is_empty(), None)
-    }
-
-    /// As [`channel`](Self::channel), with a value that [`Context::assigns`](crate::Context::assigns) returns in all
-    /// channels of this route, for example to distinguish two routes of the same channel.
-    ///
-    /// ```
-    /// # use wingbeat_channels::*;
-    /// # fn example<S: Socket, Chat: Channel<Socket = S>>(routes: &mut Routes<S>, cx: &Context<Chat>) {
-    /// struct ReadOnly;
-    ///
-    /// routes.channel::<Chat>("chat:*");
-    /// routes.channel_with::<Chat>("archive:*", ReadOnly);
-    ///
-    /// // In a callback of `Chat`:
-    /// let may_write = cx.assigns::<ReadOnly>().is_none();
-    /// # }
-    /// ```
-    ///
-    /// # Panics
-    /// As [`channel`](Self::channel).
-    #[track_caller]
-    pub fn channel_with<C: Channel<Socket = S>>(
-        &mut self,
-        pattern: &str,
-        assigns: impl Any + Send + Sync,
-    ) -> &mut RouteOptions {
-        self.table.add(pattern, join::<C>, !C::INTERCEPT.is_empty(), Some(Box::new(assigns)))
     }
 }
 
@@ -211,10 +163,10 @@ impl RouteTable {
     }
 
     #[track_caller]
-    fn add(
+    pub(crate) fn add(
         &mut self,
         pattern: &str,
-        entry: JoinChannel,
+        join: Box<dyn Any + Send + Sync>,
         intercepts: bool,
         assigns: Option<Box<dyn Any + Send + Sync>>,
     ) -> &mut RouteOptions {
@@ -222,7 +174,7 @@ impl RouteTable {
         let histograms = RouteHistograms::new(self.socket_name, pattern);
         let pattern = TopicPattern::parse(pattern).unwrap_or_else(|error| panic!("{error}"));
         let has_asked = AtomicBool::new(false);
-        self.routes.push(Route { pattern, entry, intercepts, assigns, options, slow: None, histograms, has_asked });
+        self.routes.push(Route { pattern, join, intercepts, assigns, options, slow: None, histograms, has_asked });
         &mut self.routes.last_mut().expect("it was just added").options
     }
 
