@@ -41,7 +41,7 @@ pub use crate::testing::socket::memory_client;
 pub use crate::times::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, ROOMS_GONE_AFTER, ROOMS_HEARTBEAT};
 pub use crate::worker::Recipient;
 pub use crate::worker::post::job as post_job;
-use crate::worker::{CheckedUpTo, deliver_change, post};
+use crate::worker::{CheckedUpTo, fan_out_change, post};
 
 /// The event name of the messages that an [`Extension`] exchanges between nodes.
 pub const EXTENSION_EVENT: &str = Subsystem::Rooms.event();
@@ -317,14 +317,14 @@ pub fn note_broadcast(endpoint: &EndpointHandle, topic: &Topic, event: &str, pay
 /// Delivers a room's [checked](check) broadcast on this node, also to members whose join has no reply yet. Returns
 /// `false` if a worker has missed the broadcast. The caller must then end all members of the topic on this node.
 #[must_use]
-pub fn deliver(
+pub fn broadcast_change(
     endpoint: &EndpointHandle,
     topic: &Topic,
     event: &str,
     payload: Payload,
     except: Option<&Recipient>,
 ) -> bool {
-    let delivered = deliver_change(endpoint.pubsub().local(), topic, event, payload, except);
+    let delivered = fan_out_change(endpoint.pubsub().local(), topic, event, payload, except);
     if delivered == Err(SendError::Busy) {
         warn_throttled!(
             topic = topic.as_str(),

@@ -4,16 +4,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio::sync::Mutex;
+use wingbeat_phoenix::events;
 
 use super::failure::ApiFailure;
 use super::request::{self, InvalidField, RevokeRequest};
 use super::{CONFIRM_TIMEOUT, confirm_appended, confirm_removal};
 use crate::cluster::BatchMessage;
+use crate::delivery::Removal;
 use crate::handle::EndpointHandle;
 use crate::history::{self, Priority, Revocation, RevocationBroadcast, RevocationKey};
 use crate::pubsub::BatchAttempt;
 use crate::state_file::{NotStored, POLL_INTERVAL};
-use crate::worker::Removal;
 
 /// The response of a server that may not write its state file. It is no error, because a retry would not help.
 const NOT_STORED: &str = concat!(
@@ -77,7 +78,12 @@ pub(super) async fn revoke(handle: &EndpointHandle, request: &RevokeRequest) -> 
     let revocation = Revocation::at(now.wall);
     let to_message =
         |RevocationBroadcast { topic, event, payload }| BatchMessage { topic, event: event.into(), payload };
-    let messages = revocation.to_broadcasts(&keys).into_iter().map(to_message).collect();
+    let mut broadcasts = revocation.to_broadcasts(&keys);
+    if handle.pubsub().cluster().is_none() {
+        // These logouts are for the readers of the shared log. A single node needs only the removals below.
+        broadcasts.retain(|broadcast| broadcast.event != events::DISCONNECT);
+    }
+    let messages = broadcasts.into_iter().map(to_message).collect();
     if let Some(confirmed) = handle.pubsub().begin_batch(messages, BatchAttempt::default(), Priority::Revocation)? {
         confirm_appended(confirmed).await?;
     }

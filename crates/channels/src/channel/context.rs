@@ -580,7 +580,7 @@ impl<C: Channel> Context<C> {
 
     /// Sends the client an intercepted broadcast as `handle_out` has decided. A full inbox ends the channel, as in
     /// `push`.
-    pub(crate) fn deliver(&self, delivery: Delivery, intercepted: &Intercepted) -> Outcome {
+    pub(crate) fn push_intercepted(&self, delivery: Delivery, intercepted: &Intercepted) -> Outcome {
         if let Some(frame) = intercepted.frame(&delivery, self.client.serializer, &self.join_ref) {
             let slow = self.client.mounted.routes.slow(C::Socket::unscope(&self.topic));
             let shedding = match slow {

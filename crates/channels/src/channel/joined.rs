@@ -319,11 +319,10 @@ impl<C: Channel> Actor for JoinedChannel<C> {
 
     fn handle_out(mut self: Box<Self>, intercepted: Arc<Intercepted>) -> Activation {
         Box::pin(async move {
-            // Catch panics of `deliver` as well as of `handle_out`, because `deliver` runs the application's
-            // serializer.
+            // Also catch panics of `push_intercepted`, because it runs the application's serializer.
             let handled = catch_or_stop(pin!(Some(async {
                 let delivery = self.channel.handle_out(&intercepted, &mut self.cx).await;
-                self.cx.deliver(delivery, &intercepted)
+                self.cx.push_intercepted(delivery, &intercepted)
             })))
             .await;
             self.into_callback_end(handled)

@@ -14,6 +14,7 @@ use super::frames::BroadcastFrames;
 use super::interests::Interests;
 use super::member::MemberId;
 use super::position::{Author, Position};
+use super::removal::{Removal, RemovalCause};
 use crate::serializers::{SerializerId, Serializers, encode, encode_at};
 use crate::telemetry::Telemetry;
 
@@ -47,7 +48,24 @@ struct BroadcastData {
     payload: Payload,
     except: Option<SubscriberId>,
     stamp: Option<Stamp>,
+    /// See [`Broadcast::logout_in_log`].
+    logout_in_log: Option<RemovalCause>,
     frames: BroadcastFrames,
+}
+
+impl BroadcastData {
+    #[inline]
+    fn new(
+        context: Arc<BroadcastContext>,
+        topic: Topic,
+        event: &str,
+        payload: Payload,
+        except: Option<SubscriberId>,
+        stamp: Option<Stamp>,
+    ) -> Self {
+        let frames = BroadcastFrames::default();
+        Self { context, topic, event: event.into(), payload, except, stamp, logout_in_log: None, frames }
+    }
 }
 
 /// The parts of an endpoint that all its broadcasts share.
@@ -104,15 +122,37 @@ impl Broadcast {
         except: Option<SubscriberId>,
         stamp: impl Into<Option<Stamp>>,
     ) -> Self {
-        let stamp = stamp.into();
-        let frames = BroadcastFrames::default();
-        Self(Arc::new(BroadcastData { context, topic, event: event.into(), payload, except, stamp, frames }))
+        Self(Arc::new(BroadcastData::new(context, topic, event, payload, except, stamp.into())))
+    }
+
+    /// Like [`stamped`](Self::stamped), for a message that enters the node from the shared log, and may be a logout.
+    pub(crate) fn from_log(
+        context: Arc<BroadcastContext>,
+        topic: Topic,
+        event: &str,
+        payload: Payload,
+        except: Option<SubscriberId>,
+        stamp: Stamp,
+    ) -> Self {
+        let mut data = BroadcastData::new(context, topic, event, payload, except, Some(stamp));
+        if let Some(Removal { topic: None, .. }) = Removal::of(&data.topic, event, &data.payload) {
+            data.logout_in_log = Some(RemovalCause::of(&data.payload));
+        }
+        Self(Arc::new(data))
     }
 
     /// A copy of the broadcast without its [`Stamp`], so that clients get no position with it.
     pub(crate) fn without_position(&self) -> Self {
-        let BroadcastData { context, topic, event, payload, except, .. } = &*self.0;
-        Self::new(context.clone(), topic.clone(), event, payload.clone(), *except)
+        let BroadcastData { context, topic, event, payload, except, logout_in_log, .. } = &*self.0;
+        let mut copy = BroadcastData::new(context.clone(), topic.clone(), event, payload.clone(), *except, None);
+        copy.logout_in_log = *logout_in_log;
+        Self(Arc::new(copy))
+    }
+
+    /// The cause of the logout, if this is one that the node has read from the shared log. Such a logout waits in the
+    /// same queue as the log's other messages, because it must keep its place among them.
+    pub(crate) fn logout_in_log(&self) -> Option<RemovalCause> {
+        self.0.logout_in_log
     }
 
     /// The topic that the broadcast was sent to.
@@ -272,6 +312,7 @@ impl From<MemberId> for SubscriberId {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::delivery::LogPlace;
     use std::sync::atomic::{AtomicUsize, Ordering};
     use wingbeat_phoenix::{DecodeError, EncodeError, Message, Serializer, V1Json, V2Json};
 
@@ -291,6 +332,22 @@ mod tests {
         fn encode(&self, outgoing: &Outgoing<'_>, output: &mut Vec<u8>) -> Result<(), EncodeError> {
             self.1.fetch_add(1, Ordering::Relaxed);
             self.0.encode(outgoing, output)
+        }
+    }
+
+    #[test]
+    fn a_logout_from_the_log_stays_one_without_its_position() {
+        let position = Position { mark: 1, place: LogPlace::default() };
+        let stamp = Stamp { position, author: None, sent_at: SystemTime::UNIX_EPOCH };
+        let revoked = Removal { id: "ada".into(), topic: None }.payload_of_revocation();
+        for (event, payload, expected) in [
+            (events::DISCONNECT, Payload::empty(), Some(RemovalCause::Request)),
+            (events::DISCONNECT, revoked.clone(), Some(RemovalCause::Revocation)),
+            ("said", revoked, None),
+        ] {
+            let broadcast = Broadcast::from_log(Arc::default(), "ada".into(), event, payload, None, stamp);
+            assert_eq!(broadcast.logout_in_log(), expected);
+            assert_eq!(broadcast.without_position().logout_in_log(), expected);
         }
     }
 

@@ -8,7 +8,7 @@
 use std::cell::OnceCell;
 use std::sync::Arc;
 
-use wingbeat_phoenix::{Topic, events};
+use wingbeat_phoenix::Topic;
 use wingbeat_transport::workers::{ConnectionId, Turn};
 use wingbeat_websocket::CloseCode;
 
@@ -47,7 +47,7 @@ pub(crate) enum SocketCommand {
 
 /// Sends `broadcast` to the members of one worker, each by the [`DeliveryPath`] that its delivery rules give for the
 /// event.
-pub(crate) fn deliver(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
+pub(crate) fn send_to_members(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
     registry.visit(broadcast.topic(), |members| {
         if registry.is_direct_for_all(members, broadcast.event()) {
             send_to_all(broadcast, members, turn);
@@ -56,7 +56,12 @@ pub(crate) fn deliver(broadcast: &Broadcast, registry: &Registry, turn: &mut Tur
             send_along(path, broadcast, members, registry, turn);
         }
     });
-    notify(broadcast, registry, turn);
+}
+
+/// Sends `broadcast` to the members of its topic on one worker, and then to the channels that listen to that topic.
+pub(crate) fn send_to_topic(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
+    send_to_members(broadcast, registry, turn);
+    notify_listeners(broadcast, registry, turn);
 }
 
 /// Sends `broadcast` directly to each of `members`.
@@ -81,13 +86,10 @@ pub(crate) fn send_along(
     }
 }
 
-/// Call this after the members have got `broadcast`. Closes the sockets if it is a logout, and passes it to the
-/// channels that have subscribed to its topic in addition to their own.
+/// Passes `broadcast` to the channels that have subscribed to its topic in addition to their own. Call this after the
+/// members have got it.
 #[inline]
-pub(crate) fn notify(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
-    if *broadcast.event() == *events::DISCONNECT {
-        disconnect(broadcast, registry, turn);
-    }
+pub(crate) fn notify_listeners(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
     registry.listeners(broadcast.topic(), |listener| {
         if !broadcast.is_not_for(listener.into()) {
             let command = SocketCommand::HandleInfo(listener.instance, broadcast.clone());
@@ -96,11 +98,10 @@ pub(crate) fn notify(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn
     });
 }
 
-/// Closes the sockets whose id is the topic of `logout`.
+/// Closes the sockets with this `id`, because their user was logged out.
 #[cold]
-fn disconnect(logout: &Broadcast, registry: &Registry, turn: &mut Turn) {
-    let cause = RemovalCause::of(logout.payload());
-    for connection in sockets(logout.topic(), registry) {
+pub(crate) fn close_sockets(id: &Topic, cause: RemovalCause, registry: &Registry, turn: &mut Turn) {
+    for connection in sockets(id, registry) {
         // Close the connection now: further broadcasts may be delivered before its handler gets the `Disconnect`
         // command.
         turn.close(connection, CloseCode::GOING_AWAY, "");
@@ -116,10 +117,9 @@ pub(crate) fn sockets(id: &Topic, registry: &Registry) -> Vec<ConnectionId> {
     registry.visit(id, connections).unwrap_or_default()
 }
 
-/// Sends a kick to the sockets whose id is the topic of `removal`.
-pub(crate) fn kick(removal: &Broadcast, topic: &Topic, time: u64, registry: &Registry, turn: &mut Turn) {
-    let cause = RemovalCause::of(removal.payload());
-    for connection in sockets(removal.topic(), registry) {
+/// Kicks the sockets with this `id` from `topic`. The node has learnt of the kick at `time`.
+pub(crate) fn kick(id: &Topic, topic: &Topic, time: u64, cause: RemovalCause, registry: &Registry, turn: &mut Turn) {
+    for connection in sockets(id, registry) {
         // Stop the broadcasts to the channel now: more may be delivered before the handler gets the `Kick` command.
         registry.mute(topic, connection);
         turn.info(connection, Box::new(SocketCommand::Kick(topic.clone(), time, cause)));

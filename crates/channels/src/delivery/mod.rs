@@ -18,7 +18,7 @@ mod interests;
 mod member;
 mod position;
 mod registry;
-mod removal_cause;
+mod removal;
 mod shared_push;
 mod subscription;
 mod topic_members;
@@ -38,7 +38,7 @@ pub(crate) use position::{Author, LogPlace, Position};
 #[cfg(test)]
 pub(crate) use registry::tests::connection;
 pub(crate) use registry::{DeliveryPath, Registry};
-pub(crate) use removal_cause::RemovalCause;
+pub(crate) use removal::{Removal, RemovalCause};
 pub(crate) use shared_push::SharedPush;
 pub use subscription::{Lagged, Subscription};
 pub(crate) use subscription::{Metadata, Subscribers};

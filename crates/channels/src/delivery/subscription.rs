@@ -234,14 +234,14 @@ impl Subscribers {
     }
 
     /// Adds `broadcast` to the queues of its topic's subscriptions.
-    pub(crate) fn deliver(&self, broadcast: &Broadcast) {
+    pub(crate) fn enqueue(&self, broadcast: &Broadcast) {
         if self.count.load(Ordering::Acquire) > 0 {
             self.visit(broadcast, |queue| queue.push(broadcast));
         }
     }
 
-    /// Like [`deliver`](Self::deliver), but only if `wants` returns `true` for the metadata of a subscription.
-    pub(crate) fn deliver_to(
+    /// Like [`enqueue`](Self::enqueue), but only if `wants` returns `true` for the metadata of a subscription.
+    pub(crate) fn enqueue_where(
         &self,
         broadcast: &Broadcast,
         mut wants: impl FnMut(Option<&(dyn Any + Send + Sync)>) -> bool,

@@ -14,7 +14,7 @@ use listing::SocketListers;
 pub use listing::{ChannelStatus, ListedChannel, ListedSocket};
 use readiness::ReadyChecks;
 use tasks::EarlyTasks;
-use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
+use wingbeat_phoenix::{IntoPayload, Topic};
 use wingbeat_transport::hooks::ServerMemory;
 use wingbeat_transport::workers::Workers;
 
@@ -411,7 +411,7 @@ impl EndpointHandle {
     /// # Errors
     /// As [`broadcast`](Self::broadcast). After an error, some of the clients may still be connected.
     pub fn disconnect(&self, id: &str) -> Result<(), BroadcastError> {
-        self.broadcast(id, events::DISCONNECT, Payload::empty())
+        self.pubsub().log_out(id.into())
     }
 
     /// Removes all sockets whose [`Socket::id`](crate::Socket::id) is `id` from `topic`, on all nodes. `terminate` gets

@@ -56,7 +56,8 @@ pub(crate) struct BatchAttempt {
 
 impl PubSub {
     /// Sends `messages` to all nodes. Returns a future if they wait for the shared log. The caller has
-    /// checked that each payload is an object, and that no event has a meaning in the protocol.
+    /// checked that each payload is an object, and that no event has a meaning in the protocol. Only a batch for the
+    /// shared log may have logouts.
     pub(crate) fn begin_batch(
         &self,
         messages: Vec<BatchMessage>,
@@ -87,7 +88,7 @@ impl PubSub {
             cluster.forward_batch(&messages);
         }
         for message in messages {
-            self.deliver_always(message);
+            self.fan_out_part(message);
         }
         Ok(None)
     }
@@ -104,7 +105,7 @@ impl PubSub {
 
     /// Delivers a message on this node, even if a queue is full. Errors are ignored: delivery fails only for a worker
     /// that has ended since `check_queues`, and such a worker has no clients.
-    fn deliver_always(&self, message: BatchMessage) {
+    fn fan_out_part(&self, message: BatchMessage) {
         let history = self.history_keeping(&message.topic, &message.event);
         let topic = message.topic;
         let event = message.event;
@@ -114,7 +115,7 @@ impl PubSub {
             Some((histories, history)) => {
                 histories.append_always(KeptBroadcast { history, topic: &topic, event: &event, payload })
             }
-            None => self.local.deliver_batch_part(&self.local.broadcast(topic, &event, payload, None)),
+            None => self.local.fan_out_batch_part(&self.local.new_broadcast(topic, &event, payload, None)),
         };
     }
 

@@ -13,7 +13,6 @@ use wingbeat_transport::hooks::{QueueAccount, QueueCharge, ServerMemory};
 use super::{BroadcastError, PubSub};
 use crate::delivery::SubscriberId;
 use crate::history::{KeptBroadcast, now};
-use crate::worker::Removal;
 
 /// The approximate memory of a waiting broadcast, without its text, in bytes.
 const OVERHEAD_BYTES: usize = 256;
@@ -72,14 +71,11 @@ impl PubSub {
         if self.cluster().is_some() {
             return Err(BroadcastError::NotStarted);
         }
-        if Removal::of(topic, event, payload).is_some() {
-            return Ok(false);
-        }
         let mut queue = self.early.queue.lock();
         if self.has_started() || !queue.patterns.iter().any(|pattern| pattern.matches(topic)) {
             return Ok(false);
         }
-        let broadcast = self.local.broadcast(topic.clone(), event, payload.clone(), except);
+        let broadcast = self.local.new_broadcast(topic.clone(), event, payload.clone(), except);
         let bytes =
             self.early.account.try_charge(broadcast.len() + OVERHEAD_BYTES).ok_or(BroadcastError::NotStarted)?;
         queue.broadcasts.push(EarlyBroadcast {
@@ -92,7 +88,7 @@ impl PubSub {
         drop(queue);
 
         self.telemetry().note_broadcast(topic, event, payload);
-        self.local.subscribers.deliver(&broadcast);
+        self.local.subscribers.enqueue(&broadcast);
         Ok(true)
     }
 

@@ -8,16 +8,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use wingbeat_base::random_bytes;
-use wingbeat_phoenix::{Topic, TopicPattern, events};
+use wingbeat_phoenix::{Topic, TopicPattern};
 use wingbeat_transport::SendError;
 use wingbeat_transport::hooks::{Newcomer, ServerMemory};
 use wingbeat_transport::workers::Workers;
 
 use crate::cluster::{Cluster, Destination, SharedLogDriver, background};
-use crate::delivery::{Broadcast, SubscriberId};
+use crate::delivery::{Broadcast, Removal, SubscriberId};
 use crate::history::{Feed, FeedSource, History, HistoryKind, KeptBroadcast, LogLimits, LogShare, Patterns, now};
 use crate::times::MAX_OUTAGE;
-use crate::worker::{LocalDelivery, Missed, Removal, post};
+use crate::worker::{LocalDelivery, Missed, post};
 
 /// The space in the log for messages that the broker appends itself, such as broadcasts from SQL. They need it until
 /// all nodes have read them, even if no history keeps them.
@@ -117,14 +117,14 @@ impl Histories {
         if self.feed.is_full() {
             return Err(SendError::Busy);
         }
-        self.feed.append(message, except, now(), |broadcast| self.local.subscribers.deliver(broadcast));
-        self.local.deliver_history(&self.feed)
+        self.feed.append(message, except, now(), |broadcast| self.local.subscribers.enqueue(broadcast));
+        self.local.wake_for_history(&self.feed)
     }
 
     /// As [`append`](Self::append), but also if a queue is full.
     pub(crate) fn append_always(&self, message: KeptBroadcast<'_>) -> Result<(), SendError> {
-        self.feed.append(message, None, now(), |broadcast| self.local.subscribers.deliver(broadcast));
-        self.local.deliver_history(&self.feed)
+        self.feed.append(message, None, now(), |broadcast| self.local.subscribers.enqueue(broadcast));
+        self.local.wake_for_history(&self.feed)
     }
 
     /// Makes the clients of `topic` get a gap, because a broadcast of `event` has not reached its history.
@@ -221,15 +221,15 @@ fn fit_into_memory(histories: &mut [(TopicPattern, History)], memory: &ServerMem
 /// Delivers the messages that the driver reads from the shared log.
 impl Destination for Arc<Histories> {
     fn deliver_to_tasks(&self, broadcast: &Broadcast) {
-        if broadcast.event() == events::DISCONNECT {
+        if broadcast.logout_in_log().is_some() {
             self.local.removals.note_removal(&Removal { id: broadcast.topic().clone(), topic: None });
         }
-        self.local.subscribers.deliver(broadcast);
+        self.local.subscribers.enqueue(broadcast);
     }
 
     fn wake_workers(&self) {
         // An error only means that a worker has ended.
-        let _ = self.local.deliver_history(&self.feed);
+        let _ = self.local.wake_for_history(&self.feed);
     }
 
     fn handle_fallen_behind(&self) {
@@ -238,8 +238,7 @@ impl Destination for Arc<Histories> {
 
     fn remove(&self, removal: Removal) {
         // After an error, either the worker has ended, or the node closes all sockets with an id.
-        let payload = removal.payload_of_revocation();
-        let _ = self.local.deliver(&self.local.broadcast(removal.id.clone(), removal.event(), payload, None));
+        let _ = self.local.remove(&removal, removal.payload_of_revocation(), None);
     }
 }
 

@@ -16,6 +16,7 @@ mod error;
 mod histories;
 mod readiness;
 mod relay;
+mod removing;
 #[cfg(feature = "metrics")]
 mod reporting;
 pub(crate) mod sending;

@@ -4,6 +4,8 @@
 //! |---|---|---|
 //! | no history keeps it | [`LocalDelivery`](crate::worker::LocalDelivery) | `LocalDelivery`, and an envelope to the other nodes |
 //! | a history keeps it | [`Histories::append`] | the shared log, from which every node reads it, also this one |
+//!
+//! An application may also broadcast a logout. That leaves this path at once, for `removing.rs`.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -18,9 +20,8 @@ use crate::cluster::{
     AdapterError, AppendError, Cluster, ConfirmReceiver, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, SharedLogDriver,
     Subsystem, TooLarge,
 };
-use crate::delivery::SubscriberId;
+use crate::delivery::{Broadcast, Removal, SubscriberId};
 use crate::history::{HistoryId, KeptBroadcast, now};
-use crate::worker::Removal;
 
 /// Events that have a meaning for clients, so applications must not broadcast them. The events that nodes use among
 /// themselves ([`Subsystem`]) are reserved, too.
@@ -68,6 +69,90 @@ impl PubSub {
         confirmed.wait().await
     }
 
+    /// Checks a broadcast and sends it. If it goes to the shared log, returns the broker's confirmation.
+    pub(crate) fn begin_broadcast(
+        &self,
+        topic: &Topic,
+        event: &str,
+        payload: impl IntoPayload,
+        except: Option<SubscriberId>,
+    ) -> Result<Option<LogConfirmation>, BroadcastError> {
+        let payload = sendable(event, payload)?;
+        self.warn_if_too_large_for_broker(topic, [(topic, event, payload.borrow())]);
+        if let Some(logout) = Removal::of(topic, event, &payload) {
+            return self.send_removal(&logout, payload, except).map(|()| None);
+        }
+        if !self.has_started() && self.keep_until_start(topic, event, &payload, except)? {
+            return Ok(None);
+        }
+        if let Some((histories, history)) = self.history_keeping(topic, event) {
+            return self.append_to_history(histories, KeptBroadcast { history, topic, event, payload }, except);
+        }
+        self.send_without_history(&self.local.new_broadcast(topic.clone(), event, payload, except)).map(|()| None)
+    }
+
+    /// Gives a broadcast to the history of its topic, which delivers it.
+    fn append_to_history(
+        &self,
+        histories: &Arc<Histories>,
+        message: KeptBroadcast<'_>,
+        except: Option<SubscriberId>,
+    ) -> Result<Option<LogConfirmation>, BroadcastError> {
+        let KeptBroadcast { topic, event, payload, .. } = &message;
+        self.telemetry().note_broadcast(topic, event, payload);
+        let Some((driver, cluster)) = histories.driver().zip(self.cluster()) else {
+            // Without a cluster there is no shared log, and so no confirmation to wait for.
+            histories.append(message, except)?;
+            return Ok(None);
+        };
+        self.append_to_log(histories, driver, cluster, &message, except).map(Some)
+    }
+
+    /// Queues a broadcast for the shared log.
+    pub(super) fn append_to_log(
+        &self,
+        histories: &Histories,
+        driver: &SharedLogDriver,
+        cluster: &Cluster,
+        KeptBroadcast { topic, event, payload, .. }: &KeptBroadcast<'_>,
+        except: Option<SubscriberId>,
+    ) -> Result<LogConfirmation, BroadcastError> {
+        if self.has_left_cluster() {
+            return Err(BroadcastError::ShuttingDown);
+        }
+        let envelope = cluster.envelope(topic, event, payload.borrow())?;
+        TooLarge::check("a broadcast", envelope.len(), histories.feed().max_entry_bytes())?;
+        let confirmed = driver.push(histories.feed().prepare(envelope, except, now()))?;
+        cluster.send_copies(topic, event, payload.borrow());
+        Ok(LogConfirmation(confirmed))
+    }
+
+    /// Delivers a broadcast that no history keeps on this node, and sends it to the nodes that need it.
+    fn send_without_history(&self, broadcast: &Broadcast) -> Result<(), BroadcastError> {
+        let topic = broadcast.topic();
+        let event = broadcast.event();
+        let payload = broadcast.payload();
+        let Some(cluster) = self.cluster() else {
+            self.telemetry().note_broadcast(topic, event, payload);
+            return Ok(self.local.fan_out(broadcast)?);
+        };
+        let envelope = cluster.envelope(topic, event, payload.borrow())?;
+        self.telemetry().note_broadcast(topic, event, payload);
+
+        // Other nodes get the broadcast even if a local worker failed.
+        let delivered = self.local.fan_out(broadcast);
+        let sent_to_nodes = if cluster.nodes().need_all(topic, event) {
+            cluster.adapter().broadcast(topic, envelope)
+        } else {
+            cluster.adapter().topic_broadcast(topic, envelope)
+        };
+        let sent_to_phoenix = cluster.forward(topic, event, payload.borrow());
+
+        delivered?;
+        sent_to_nodes?;
+        Ok(sent_to_phoenix?)
+    }
+
     /// Call this if a broadcast has failed, and its sender gets no error. If a history should have kept it, the clients
     /// of its topic get a gap. A sender that gets the error may retry, so its failure causes no gap.
     #[cold]
@@ -93,17 +178,6 @@ impl PubSub {
         Ok(())
     }
 
-    /// Ends the channels of all sockets with this `id` in `topic`, on all nodes.
-    pub(crate) fn kick(&self, id: &Topic, topic: &Topic) -> Result<(), BroadcastError> {
-        let removal = Removal { id: id.clone(), topic: Some(topic.clone()) };
-        self.send(id, removal.event(), removal.payload(), None)
-    }
-
-    /// Sends the logout or the kick that follows a revocation.
-    pub(crate) fn remove_revoked(&self, removal: &Removal) -> Result<(), BroadcastError> {
-        self.send(&removal.id, removal.event(), removal.payload_of_revocation(), None)
-    }
-
     /// Like [`broadcast`](Self::broadcast), but only on this node.
     pub(crate) fn local_broadcast(
         &self,
@@ -112,7 +186,9 @@ impl PubSub {
         payload: impl IntoPayload,
         except: Option<SubscriberId>,
     ) -> Result<(), BroadcastError> {
-        self.deliver(topic, event, sendable(event, payload)?, except)
+        let payload = sendable(event, payload)?;
+        self.telemetry().note_broadcast(topic, event, &payload);
+        Ok(self.local.handle_local_message(topic.clone(), event, payload, except)?)
     }
 
     /// Like [`local_broadcast`](Self::local_broadcast), but tasks get it only if `wants` returns `true` for their
@@ -126,8 +202,14 @@ impl PubSub {
     ) -> Result<(), BroadcastError> {
         let payload = sendable(event, payload)?;
         self.telemetry().note_broadcast(topic, event, &payload);
-        let broadcast = self.local.broadcast(topic.clone(), event, payload, None);
-        Ok(self.local.deliver_with(&broadcast, |subscribers| subscribers.deliver_to(&broadcast, wants))?)
+        let broadcast = self.local.new_broadcast(topic.clone(), event, payload, None);
+        if let Some(logout) = Removal::of(topic, event, broadcast.payload()) {
+            let posted = self.local.enforce_removal(&logout, &broadcast);
+            self.local.subscribers.enqueue_where(&broadcast, wants);
+            return Ok(posted?);
+        }
+        self.local.subscribers.enqueue_where(&broadcast, wants);
+        Ok(self.local.fan_out_to_workers(&broadcast)?)
     }
 
     /// Sends `event` to all members of `topic` on one node.
@@ -179,113 +261,6 @@ impl PubSub {
                 "a broker would refuse this broadcast for its size: make it smaller before you run several nodes"
             );
         }
-    }
-
-    /// Checks a broadcast and sends it. If it goes to the shared log, returns the broker's confirmation.
-    pub(crate) fn begin_broadcast(
-        &self,
-        topic: &Topic,
-        event: &str,
-        payload: impl IntoPayload,
-        except: Option<SubscriberId>,
-    ) -> Result<Option<LogConfirmation>, BroadcastError> {
-        let payload = sendable(event, payload)?;
-        self.warn_if_too_large_for_broker(topic, [(topic, event, payload.borrow())]);
-        if !self.has_started() && self.keep_until_start(topic, event, &payload, except)? {
-            return Ok(None);
-        }
-        if let Some((histories, history)) = self.history_keeping(topic, event) {
-            return self.append_to_history(histories, KeptBroadcast { history, topic, event, payload }, except);
-        }
-        self.send(topic, event, payload, except).map(|()| None)
-    }
-
-    /// Gives a broadcast to the history of its topic, which delivers it.
-    fn append_to_history(
-        &self,
-        histories: &Arc<Histories>,
-        message: KeptBroadcast<'_>,
-        except: Option<SubscriberId>,
-    ) -> Result<Option<LogConfirmation>, BroadcastError> {
-        let KeptBroadcast { topic, event, payload, .. } = &message;
-        self.telemetry().note_broadcast(topic, event, payload);
-        let Some((driver, cluster)) = histories.driver().zip(self.cluster()) else {
-            // Without a cluster there is no shared log, and so no confirmation to wait for.
-            histories.append(message, except)?;
-            return Ok(None);
-        };
-        self.append_to_log(histories, driver, cluster, &message, except).map(Some)
-    }
-
-    /// Queues a broadcast for the shared log.
-    pub(super) fn append_to_log(
-        &self,
-        histories: &Histories,
-        driver: &SharedLogDriver,
-        cluster: &Cluster,
-        KeptBroadcast { topic, event, payload, .. }: &KeptBroadcast<'_>,
-        except: Option<SubscriberId>,
-    ) -> Result<LogConfirmation, BroadcastError> {
-        if self.has_left_cluster() {
-            return Err(BroadcastError::ShuttingDown);
-        }
-        let envelope = cluster.envelope(topic, event, payload.borrow())?;
-        TooLarge::check("a broadcast", envelope.len(), histories.feed().max_entry_bytes())?;
-        let confirmed = driver.push(histories.feed().prepare(envelope, except, now()))?;
-        cluster.send_copies(topic, event, payload.borrow());
-        Ok(LogConfirmation(confirmed))
-    }
-
-    /// Delivers a broadcast on this node, and sends it to the nodes that need it.
-    fn send(
-        &self,
-        topic: &Topic,
-        event: &str,
-        payload: Payload,
-        except: Option<SubscriberId>,
-    ) -> Result<(), BroadcastError> {
-        let Some(cluster) = self.cluster() else { return self.deliver(topic, event, payload, except) };
-        if !self.has_started() {
-            return Err(BroadcastError::NotStarted);
-        }
-        let adapter = cluster.adapter();
-        // If the adapter has a bridge to Phoenix nodes, they get a copy of every broadcast except kicks.
-        let is_for_phoenix = adapter.bridge().is_some() && event != events::KICK;
-        let copy = is_for_phoenix.then(|| payload.clone());
-
-        // Other nodes get the broadcast even if a local worker failed.
-        let (delivered, sent_to_nodes) = if let Some(removal) = Removal::of(topic, event, &payload) {
-            cluster.check_removal(&removal, payload.borrow())?;
-            (self.deliver(topic, event, payload.clone(), except), cluster.send_removal(&removal, payload.borrow()))
-        } else {
-            let envelope = cluster.envelope(topic, event, payload.borrow())?;
-            let delivered = self.deliver(topic, event, payload, except);
-            let sent_to_nodes = if cluster.nodes().need_all(topic, event) {
-                adapter.broadcast(topic, envelope)
-            } else {
-                adapter.topic_broadcast(topic, envelope)
-            };
-            (delivered, sent_to_nodes)
-        };
-        let sent_to_phoenix = match copy {
-            Some(payload) => cluster.forward(topic, event, payload.borrow()),
-            None => Ok(()),
-        };
-
-        delivered?;
-        sent_to_nodes?;
-        Ok(sent_to_phoenix?)
-    }
-
-    fn deliver(
-        &self,
-        topic: &Topic,
-        event: &str,
-        payload: Payload,
-        except: Option<SubscriberId>,
-    ) -> Result<(), BroadcastError> {
-        self.telemetry().note_broadcast(topic, event, &payload);
-        Ok(self.local.deliver(&self.local.broadcast(topic.clone(), event, payload, except))?)
     }
 }
 

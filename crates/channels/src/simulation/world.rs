@@ -106,7 +106,9 @@ impl OrderWorld {
     pub(super) fn broadcast(&mut self, kind: SimulatedTopic, endpoint: &EndpointHandle) -> usize {
         let payload = self.next_message(kind, None);
         match kind {
-            SimulatedTopic::Room => assert!(hooks::deliver(endpoint, &Topic::from(kind.topic()), EVENT, payload, None)),
+            SimulatedTopic::Room => {
+                assert!(hooks::broadcast_change(endpoint, &Topic::from(kind.topic()), EVENT, payload, None))
+            }
             _ => endpoint.broadcast(kind.topic(), EVENT, payload).expect("the inbox has space"),
         }
         self.sent.len() - 1

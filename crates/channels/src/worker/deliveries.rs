@@ -16,7 +16,7 @@ use wingbeat_transport::hooks::OwnTask;
 use wingbeat_transport::workers::{ConnectionId, Turn};
 
 use super::dismissals::Dismissals;
-use super::event::WorkerEvent;
+use super::event::{PostedRemoval, WorkerEvent};
 use super::history_members::HistoryMembers;
 use super::post;
 use super::recipient::Joiners;
@@ -47,22 +47,19 @@ impl Deliveries {
         let worker = turn.worker().index();
         match event {
             WorkerEvent::Broadcast(broadcast) | WorkerEvent::BatchPart(broadcast) => {
-                fastlane::deliver(&broadcast, registry, turn);
+                fastlane::send_to_topic(&broadcast, registry, turn);
             }
             WorkerEvent::Inbound(broadcasts) => {
                 for (to, broadcast) in broadcasts.iter() {
                     if to.contains(worker) {
-                        fastlane::deliver(broadcast, registry, turn);
+                        fastlane::send_to_topic(broadcast, registry, turn);
                     }
                 }
             }
-            WorkerEvent::Removal(removal) => match &removal.topic {
-                Some(topic) => fastlane::kick(&removal.broadcast, topic, removal.time, registry, turn),
-                None => fastlane::deliver(&removal.broadcast, registry, turn),
-            },
+            WorkerEvent::Removal(removal) => self.handle_removal(&removal, turn),
             WorkerEvent::History(feed, last) => {
                 if let Some(last) = last.take()
-                    && progress.deliver(&feed, worker, last, &mut HistoryMembers { feed: &feed, registry, turn })
+                    && progress.send_queued(&feed, worker, last, &mut HistoryMembers { feed: &feed, registry, turn })
                 {
                     self.send_gaps(&feed, turn);
                 }
@@ -77,7 +74,7 @@ impl Deliveries {
             WorkerEvent::Snapshot(recipient) => joiners.add(&recipient),
             WorkerEvent::Change(broadcast) => {
                 joiners.keep(&broadcast);
-                fastlane::deliver(&broadcast, registry, turn);
+                fastlane::send_to_topic(&broadcast, registry, turn);
             }
             WorkerEvent::Push(recipient, broadcast) => recipient.handle_push(&broadcast, registry, turn),
             WorkerEvent::End(recipient, ending) => recipient.handle_end(ending, registry, turn),
@@ -96,6 +93,19 @@ impl Deliveries {
                 let _ = answer.send(registry.counts());
             }
         }
+    }
+
+    /// Carries out a kick or a logout. Channels in the topic with the user's id also get a logout as a broadcast.
+    #[cold]
+    fn handle_removal(&self, removal: &PostedRemoval, turn: &mut Turn) {
+        let PostedRemoval { broadcast, topic, time, cause, .. } = removal;
+        let id = broadcast.topic();
+        if let Some(topic) = topic {
+            return fastlane::kick(id, topic, *time, *cause, &self.registry, turn);
+        }
+        fastlane::send_to_members(broadcast, &self.registry, turn);
+        fastlane::close_sockets(id, *cause, &self.registry, turn);
+        fastlane::notify_listeners(broadcast, &self.registry, turn);
     }
 
     /// Sends a share of the gaps that follow a loss, and leaves the rest to later turns.

@@ -9,7 +9,7 @@ use wingbeat_transport::EncodedMessage;
 use wingbeat_transport::hooks::QueueCharge;
 
 use super::recipient::{Recipient, RecipientEnding};
-use crate::delivery::{Broadcast, MemberId, WorkerSet};
+use crate::delivery::{Broadcast, MemberId, RemovalCause, WorkerSet};
 use crate::history::{Feed, Serial};
 
 /// A message to the [`Deliveries`](super::Deliveries) of a worker.
@@ -76,7 +76,8 @@ pub(super) struct PostedRemoval {
     pub(super) broadcast: Broadcast,
     /// The topic that the client is kicked from; `None` for a logout.
     pub(super) topic: Option<Topic>,
-    /// When the node has learnt of the removal, as [`Removals::note`](super::Removals::note) has returned it.
+    pub(super) cause: RemovalCause,
+    /// When the node has learnt of the removal; see [`Removals::note_removal`](super::Removals::note_removal).
     pub(super) time: u64,
     /// Counts the event against the memory limit for waiting removals, until the event is dropped.
     pub(super) _bytes: QueueCharge,

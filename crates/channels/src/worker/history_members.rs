@@ -24,7 +24,10 @@ impl MemberSink for HistoryMembers<'_> {
     fn send(&mut self, broadcast: &Broadcast, excluded: Option<&Excluded<'_>>) -> Vec<Member> {
         let registry = self.registry;
         let congested = registry.visit(broadcast.topic(), |members| self.send_to(members, broadcast, excluded));
-        fastlane::notify(broadcast, registry, self.turn);
+        if let Some(cause) = broadcast.logout_in_log() {
+            fastlane::close_sockets(broadcast.topic(), cause, registry, self.turn);
+        }
+        fastlane::notify_listeners(broadcast, registry, self.turn);
         congested.unwrap_or_default()
     }
 

@@ -1,7 +1,8 @@
-//! Hands a broadcast to the tasks and the workers of this node that have its topic.
+//! Hands broadcasts, logouts and kicks to the tasks and the workers of this node that need them.
 //!
-//! A *removal* is a broadcast that logs a user out, or kicks the user from a topic. It takes a path of its own, because
-//! a full inbox must not refuse it. The `Feed` queues the broadcasts of topics with a history.
+//! A broadcast goes through [`fan_out`](LocalDelivery::fan_out). A logout or a kick, which is a *removal*, goes through
+//! [`remove`](LocalDelivery::remove), because it takes effect at once and a full inbox must not reject it. The `Feed`
+//! queues the broadcasts of topics with a history.
 
 use std::sync::{Arc, OnceLock};
 
@@ -14,8 +15,10 @@ use wingbeat_transport::{EncodedMessage, SendError};
 
 use super::event::{PostedRemoval, WorkerEvent};
 use super::post::{self, Poster};
-use super::removals::{Missed, Removal, Removals};
-use crate::delivery::{Broadcast, BroadcastContext, MemberId, SubscriberId, Subscribers, WorkerSet};
+use super::removals::{Missed, Removals};
+use crate::delivery::{
+    Broadcast, BroadcastContext, MemberId, Removal, RemovalCause, SubscriberId, Subscribers, WorkerSet,
+};
 use crate::history::Feed;
 
 /// The approximate memory of a waiting removal, without its text, in bytes.
@@ -63,7 +66,7 @@ impl LocalDelivery {
         self.context.interests.workers(topic) != WorkerSet::NONE || self.subscribers.has(topic)
     }
 
-    pub(crate) fn broadcast(
+    pub(crate) fn new_broadcast(
         &self,
         topic: Topic,
         event: &str,
@@ -73,38 +76,87 @@ impl LocalDelivery {
         Broadcast::new(self.context.clone(), topic, event, payload, except)
     }
 
-    pub(crate) fn deliver(&self, broadcast: &Broadcast) -> Result<(), SendError> {
-        self.deliver_with(broadcast, |subscribers| subscribers.deliver(broadcast))
+    /// The entry for a message that stays on this node, and may be a removal.
+    pub(crate) fn handle_local_message(
+        &self,
+        topic: Topic,
+        event: &str,
+        payload: Payload,
+        except: Option<SubscriberId>,
+    ) -> Result<(), SendError> {
+        match Removal::of(&topic, event, &payload) {
+            Some(removal) => self.remove(&removal, payload, except),
+            None => self.fan_out(&self.new_broadcast(topic, event, payload, except)),
+        }
     }
 
-    /// Delivers a broadcast to the workers. `to_tasks` must deliver it to the subscriptions of tasks, and may leave
-    /// some out.
-    #[inline]
-    pub(crate) fn deliver_with(
+    /// Hands an ordinary broadcast to the tasks and the workers that have its topic.
+    pub(crate) fn fan_out(&self, broadcast: &Broadcast) -> Result<(), SendError> {
+        self.subscribers.enqueue(broadcast);
+        self.post_broadcast(broadcast, WorkerEvent::Broadcast)
+    }
+
+    /// Like [`fan_out`](Self::fan_out), but leaves the tasks to the caller.
+    pub(crate) fn fan_out_to_workers(&self, broadcast: &Broadcast) -> Result<(), SendError> {
+        self.post_broadcast(broadcast, WorkerEvent::Broadcast)
+    }
+
+    /// Like [`fan_out`](Self::fan_out), for a broadcast of a batch. Even a full inbox accepts it.
+    pub(crate) fn fan_out_batch_part(&self, broadcast: &Broadcast) -> Result<(), SendError> {
+        self.subscribers.enqueue(broadcast);
+        self.post_broadcast(broadcast, WorkerEvent::BatchPart)
+    }
+
+    /// Like [`fan_out`](Self::fan_out), for broadcasts of other nodes. Each worker gets its share of them in one event,
+    /// in this order.
+    pub(crate) fn fan_out_all(&self, broadcasts: Vec<Broadcast>) -> Result<(), SendError> {
+        match &broadcasts[..] {
+            [] => return Ok(()),
+            [broadcast] => return self.fan_out(broadcast),
+            _ => {}
+        }
+        for broadcast in &broadcasts {
+            self.subscribers.enqueue(broadcast);
+        }
+
+        let address = |broadcast: Broadcast| (self.context.interests.workers(broadcast.topic()), broadcast);
+        let broadcasts: Arc<[_]> = broadcasts.into_iter().map(address).collect();
+        let to = broadcasts.iter().fold(WorkerSet::NONE, |all, (to, _)| all | *to);
+        self.post_to(to, || WorkerEvent::Inbound(broadcasts.clone()))
+    }
+
+    /// Carries out a logout or a kick on this node. The tasks that subscribe to the user's id get it as a broadcast
+    /// with `payload`.
+    #[cold]
+    pub(crate) fn remove(
         &self,
-        broadcast: &Broadcast,
-        to_tasks: impl FnOnce(&Subscribers),
+        removal: &Removal,
+        payload: Payload,
+        except: Option<SubscriberId>,
     ) -> Result<(), SendError> {
-        let Some(removal) = Removal::of(broadcast.topic(), broadcast.event(), broadcast.payload()) else {
-            to_tasks(&self.subscribers);
-            return self.post_broadcast(broadcast, WorkerEvent::Broadcast);
-        };
-        // Record the removal before tasks receive it, so that it is already in force when a task acts on it.
-        let posted = self.post_removal(removal, broadcast);
-        to_tasks(&self.subscribers);
+        let broadcast = self.new_broadcast(removal.id.clone(), removal.event(), payload, except);
+        let posted = self.enforce_removal(removal, &broadcast);
+        self.subscribers.enqueue(&broadcast);
         posted
     }
 
+    /// Takes away the user's access, and tells the workers. Call this before tasks get `broadcast`, so that the removal
+    /// is already in force when a task acts on it.
     #[cold]
-    fn post_removal(&self, removal: Removal, broadcast: &Broadcast) -> Result<(), SendError> {
-        let time = self.removals.note_removal(&removal);
+    pub(crate) fn enforce_removal(&self, removal: &Removal, broadcast: &Broadcast) -> Result<(), SendError> {
+        let time = self.removals.note_removal(removal);
         let Some(bytes) = self.removal_bytes.try_charge(broadcast.len() + REMOVAL_OVERHEAD_BYTES) else {
             warn_throttled!("too many logouts and kicks wait for a worker: all users of this node must log in again");
             self.removals.note_missed(Missed::Removals);
             return Err(SendError::Busy);
         };
-        let posted =
-            Arc::new(PostedRemoval { broadcast: broadcast.clone(), topic: removal.topic, time, _bytes: bytes });
+        let posted = Arc::new(PostedRemoval {
+            broadcast: broadcast.clone(),
+            topic: removal.topic.clone(),
+            cause: RemovalCause::of(broadcast.payload()),
+            time,
+            _bytes: bytes,
+        });
         self.post_to(self.context.interests.workers(&removal.id), || WorkerEvent::Removal(posted.clone()))
     }
 
@@ -120,32 +172,8 @@ impl LocalDelivery {
         }
     }
 
-    /// Delivers a broadcast of a batch, even if an inbox is full.
-    pub(crate) fn deliver_batch_part(&self, broadcast: &Broadcast) -> Result<(), SendError> {
-        self.subscribers.deliver(broadcast);
-        self.post_broadcast(broadcast, WorkerEvent::BatchPart)
-    }
-
-    /// Delivers broadcasts of other nodes, in this order. Each worker gets its share of them in one event. None of them
-    /// may be a [`Removal`].
-    pub(crate) fn deliver_all(&self, broadcasts: Vec<Broadcast>) -> Result<(), SendError> {
-        match &broadcasts[..] {
-            [] => return Ok(()),
-            [broadcast] => return self.deliver(broadcast),
-            _ => {}
-        }
-        for broadcast in &broadcasts {
-            self.subscribers.deliver(broadcast);
-        }
-
-        let address = |broadcast: Broadcast| (self.context.interests.workers(broadcast.topic()), broadcast);
-        let broadcasts: Arc<[_]> = broadcasts.into_iter().map(address).collect();
-        let to = broadcasts.iter().fold(WorkerSet::NONE, |all, (to, _)| all | *to);
-        self.post_to(to, || WorkerEvent::Inbound(broadcasts.clone()))
-    }
-
     /// Makes the workers deliver the messages that `feed` has queued for them.
-    pub(crate) fn deliver_history(&self, feed: &Arc<Feed>) -> Result<(), SendError> {
+    pub(crate) fn wake_for_history(&self, feed: &Arc<Feed>) -> Result<(), SendError> {
         self.poster.get().map_or(Ok(()), |poster| poster.post_history(feed))
     }
 
@@ -161,7 +189,8 @@ impl LocalDelivery {
         broadcast: &Broadcast,
         kind: fn(Broadcast) -> WorkerEvent,
     ) -> Result<(), SendError> {
-        self.post_to(self.context.interests.workers(broadcast.topic()), || kind(broadcast.clone()))
+        let Some(poster) = self.poster.get() else { return Ok(()) };
+        poster.post_to(self.context.interests.workers(broadcast.topic()), || kind(broadcast.clone()))
     }
 
     #[inline]

@@ -93,7 +93,7 @@ impl Recipient {
 
     /// Sends `event` to this client only. The payload is an object or bytes.
     pub fn push(&self, event: &str, payload: Payload) {
-        let broadcast = self.0.local.broadcast(self.0.topic.clone(), event, payload, None);
+        let broadcast = self.0.local.new_broadcast(self.0.topic.clone(), event, payload, None);
         if self.0.post(WorkerEvent::Push(self.clone(), broadcast)) == Err(SendError::Busy) {
             let topic = self.0.topic.as_str();
             let _client = self.name_in_log();
@@ -280,7 +280,7 @@ impl Joiners {
 }
 
 /// Delivers a broadcast of a room on this node. The payload is an object or bytes.
-pub(crate) fn deliver_change(
+pub(crate) fn fan_out_change(
     local: &LocalDelivery,
     topic: &Topic,
     event: &str,
@@ -288,8 +288,8 @@ pub(crate) fn deliver_change(
     except: Option<&Recipient>,
 ) -> Result<(), SendError> {
     let except = except.map(|recipient| SubscriberId::from(recipient.0.id));
-    let broadcast = local.broadcast(topic.clone(), event, payload, except);
-    local.subscribers.deliver(&broadcast);
+    let broadcast = local.new_broadcast(topic.clone(), event, payload, except);
+    local.subscribers.enqueue(&broadcast);
     local.post_broadcast(&broadcast, WorkerEvent::Change)
 }
 

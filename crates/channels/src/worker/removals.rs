@@ -14,9 +14,8 @@ use parking_lot::RwLock;
 use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, watch};
 use wingbeat_base::bucket::nanos;
-use wingbeat_phoenix::{Payload, Topic, events};
 
-use crate::delivery::shrink;
+use crate::delivery::{Removal, shrink};
 use crate::reason::Reason;
 
 /// How long a removal is remembered. It must outlast a `connect` that is running, which may take 10 s by default.
@@ -26,60 +25,8 @@ const KEEP_FOR: Duration = Duration::from_secs(60);
 /// two.
 const MAX_KEYS: usize = 1 << 19;
 
-/// A logout or a kick of all sockets with one id.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Removal {
-    pub(crate) id: Topic,
-    /// The topic of a kick; `None` for a logout.
-    pub(crate) topic: Option<Topic>,
-}
-
-#[derive(serde::Deserialize)]
-struct KickPayload {
-    topic: String,
-}
-
-impl Removal {
-    /// Reads a removal from a broadcast to the topic whose name is the sockets' `id`. Returns `None` for other
-    /// broadcasts.
-    #[inline]
-    pub(crate) fn of(id: &Topic, event: &str, payload: &Payload) -> Option<Self> {
-        match event {
-            events::DISCONNECT => Some(Self { id: id.clone(), topic: None }),
-            events::KICK => Self::kick(id, payload),
-            _ => None,
-        }
-    }
-
-    #[cold]
-    fn kick(id: &Topic, payload: &Payload) -> Option<Self> {
-        let KickPayload { topic } = payload.parse().ok()?;
-        Some(Self { id: id.clone(), topic: Some(topic.into()) })
-    }
-
-    /// The event of the broadcast that carries this removal.
-    pub(crate) fn event(&self) -> &'static str {
-        if self.topic.is_some() { events::KICK } else { events::DISCONNECT }
-    }
-
-    /// The payload of the broadcast that carries this removal.
-    pub(crate) fn payload(&self) -> Payload {
-        let Some(topic) = &self.topic else { return Payload::empty() };
-        Payload::json(&serde_json::json!({ "topic": topic.as_str() })).expect("a string")
-    }
-
-    /// As [`payload`](Self::payload), for the removal that follows a revocation.
-    pub(crate) fn payload_of_revocation(&self) -> Payload {
-        let mut payload = serde_json::json!({ "revoked": true });
-        if let Some(topic) = &self.topic {
-            payload["topic"] = topic.as_str().into();
-        }
-        Payload::json(&payload).expect("a string and a boolean")
-    }
-}
-
 /// For one client: the logouts and kicks up to this time need no further check. The time is in nanoseconds, as
-/// [`Removals::note`] returns it.
+/// [`Removals::note_removal`] returns it.
 #[derive(Debug)]
 pub(crate) struct CheckedUpTo(AtomicU64);
 
@@ -316,6 +263,8 @@ impl RecentRemovals {
 
 #[cfg(test)]
 mod tests {
+    use wingbeat_phoenix::Topic;
+
     use super::*;
 
     fn removal(id: &str, topic: Option<&str>) -> Removal {

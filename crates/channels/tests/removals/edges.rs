@@ -19,7 +19,7 @@ use crate::support::faulty_adapter::FaultyAdapter;
 const SECOND: Duration = Duration::from_secs(1);
 
 /// The events that have started, and the reasons of `terminate`.
-type Notes = Arc<Mutex<Vec<String>>>;
+pub(super) type Notes = Arc<Mutex<Vec<String>>>;
 
 struct User(String);
 
@@ -77,7 +77,7 @@ fn endpoint(notes: &Notes) -> Endpoint<Notes> {
 
 /// Returns the nodes `near` and `far`, and a function that cuts or restores the connection between them. Only `far`
 /// notices a cut.
-fn two_nodes(notes: &Notes) -> ([TestEndpoint; 2], impl Fn(bool) + use<>) {
+pub(super) fn two_nodes(notes: &Notes) -> ([TestEndpoint; 2], impl Fn(bool) + use<>) {
     let hub = Hub::new();
     let [near, far] = ["near", "far"].map(|name| FaultyAdapter::new(hub.node(name)));
     let nodes = [&near, &far].map(|adapter| TestEndpoint::start(endpoint(notes).with_adapter(adapter.clone())));
@@ -89,7 +89,7 @@ fn two_nodes(notes: &Notes) -> ([TestEndpoint; 2], impl Fn(bool) + use<>) {
     (nodes, cut)
 }
 
-async fn enter(endpoint: &TestEndpoint, name: &str) -> TestSocket {
+pub(super) async fn enter(endpoint: &TestEndpoint, name: &str) -> TestSocket {
     let socket = endpoint.connect::<User>(json!({ "name": name })).await.expect("let in");
     socket.join("room", json!({})).await.expect("admitted");
     socket

@@ -2,4 +2,5 @@
 
 pub(crate) mod backlog;
 mod edges;
+mod entries;
 mod seeded;
