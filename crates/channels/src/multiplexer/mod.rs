@@ -32,6 +32,7 @@ mod admission;
 mod any_socket;
 mod backpressure;
 mod callbacks;
+mod closing;
 mod dropped;
 mod ending;
 mod expiry;
@@ -47,8 +48,12 @@ mod membership;
 mod open_questions;
 mod open_socket;
 mod questions;
+mod queueing;
+mod receiving;
 mod recovery;
 mod rejoining;
+mod replies;
+mod routing;
 mod shortcut;
 mod slots;
 
@@ -57,22 +62,17 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::SystemTime;
 
-use admission::Admission;
 use expiry::Replacement;
 use mailbox::Notification;
-use open_socket::{OpenSocket, QueuedWorkPolicy, SocketState};
-use wingbeat_phoenix::hooks::{PayloadCheck, UncheckedMessage};
-use wingbeat_phoenix::{DecodeError, Serializer as _, V2Json};
+use open_socket::{OpenSocket, SocketState};
 use wingbeat_transport::{self as transport, Cause, Closed, Handler};
-use wingbeat_websocket::CloseCode;
 
 use crate::callback::discard;
 use crate::channel::ChannelCommand;
-use crate::delivery::{RemovalCause, SOCKET, SocketCommand};
+use crate::delivery::{SOCKET, SocketCommand};
 use crate::info::Info;
 use crate::limits::CountedConnection;
-use crate::reason::Reason;
-use crate::serializers::{SerializerId, with_scratch};
+use crate::serializers::SerializerId;
 use crate::socket::{Control, KeptRequest, LoginTime, MountState, Socket, Transport, TypedClient, story};
 use crate::telemetry::{PeerIp, Telemetry, logged_id};
 
@@ -252,60 +252,6 @@ impl<S: Socket> Handler for Multiplexer<S> {
 }
 
 impl OpenSocket<'_> {
-    fn handle_message(&mut self, message: transport::Message<'_>, cx: &mut transport::Context<'_>) {
-        if self.has_expired() {
-            return self.expire(cx);
-        }
-        if self.ignores_messages(cx) {
-            return;
-        }
-
-        // Try the fast path first: split the message into its fields, without checking that its payload is JSON.
-        let unchecked = match message {
-            transport::Message::Text(text) => self.client.serializer().decode_unchecked(text),
-            transport::Message::Binary(_) => None,
-        };
-        if let Some(unchecked) = &unchecked
-            && self.take_shortcut(unchecked, cx)
-        {
-            return;
-        }
-
-        let handled = with_scratch(|scratch| {
-            // Reuse those fields if a scan accepts the payload. Otherwise decode the whole message.
-            let scanned = unchecked.and_then(UncheckedMessage::scan);
-            let check = if scanned.is_some() { PayloadCheck::Readable } else { PayloadCheck::Valid };
-            let message = match (scanned, message) {
-                (Some(scanned), _) => scanned,
-                (None, transport::Message::Text(text)) => self.client.serializer().decode_text(text, scratch)?,
-                (None, transport::Message::Binary(bytes)) => self.client.serializer().decode_binary(bytes, scratch)?,
-            };
-            // An answer to a question of the application needs neither the rate limits nor routing.
-            if self.take_answer(&message, cx) {
-                return Ok(Admission::Admitted);
-            }
-            let admission = self.admit(&message, cx);
-            if admission == Admission::Admitted {
-                self.handle(&message, check, cx);
-                self.apply_backpressure_if_large(message.len(), cx);
-            }
-            Ok::<_, DecodeError>(admission)
-        });
-        match handled {
-            Ok(Admission::TooMany) => self.disconnect(CloseCode::POLICY, "rate limited", cx),
-            Ok(_) if self.must_leave => self.send_away(cx),
-            Ok(_) => {}
-            Err(error) => self.handle_malformed(&error.outline(), self.advice(message, &error), cx),
-        }
-    }
-
-    fn handle_unchecked_text(&mut self, text: &[u8], cx: &mut transport::Context<'_>) {
-        match std::str::from_utf8(text) {
-            Ok(text) => self.handle_message(transport::Message::Text(text), cx),
-            Err(error) => self.handle_malformed(&error, None, cx),
-        }
-    }
-
     fn handle_info(&mut self, info: transport::Info, cx: &mut transport::Context<'_>) {
         self.dispatch(info, cx);
         if self.must_leave && !self.has_ended {
@@ -379,83 +325,5 @@ impl OpenSocket<'_> {
             // A closing connection gets no more messages.
             SocketCommand::Describe(_) => {}
         }
-    }
-
-    /// Returns advice for a client that speaks version 2 of the protocol without having asked for it. A client that
-    /// has joined a topic does speak the version of its connection.
-    #[cold]
-    fn advice(&self, message: transport::Message<'_>, error: &DecodeError) -> Option<&'static str> {
-        let transport::Message::Text(text) = message else { return None };
-        if !matches!(error, DecodeError::Json(_)) {
-            return None;
-        }
-        let speaks_version_2 = self.slots.len() == 0 && V2Json.decode_text(text, &mut Vec::new()).is_ok();
-        speaks_version_2.then_some("add vsn=2.0.0 to the URL")
-    }
-
-    /// Handles a malformed message: replies with an error, or closes the connection if the client has exceeded
-    /// `max_malformed`.
-    fn handle_malformed(
-        &mut self,
-        error: &dyn std::fmt::Display,
-        advice: Option<&str>,
-        cx: &mut transport::Context<'_>,
-    ) {
-        let limit = self.client.mounted.options.max_malformed;
-        let malformed = self.rare.as_ref().map_or(0, |rare| rare.malformed);
-        if malformed < limit {
-            self.rare().malformed += 1;
-            let client = self.client.name_in_log();
-            tracing::debug!(error = error.to_string(), advice, "ignoring a malformed message from a client");
-            client.exit();
-            return self.refuse_malformed(cx);
-        }
-        let code = if limit == 0 { CloseCode::INTERNAL_ERROR } else { CloseCode::POLICY };
-        if let Some(suppressed) = transport::hooks::count_limit("malformed") {
-            let _client = self.client.name_in_log();
-            tracing::warn!(
-                error = error.to_string(), advice, %code, suppressed,
-                "closing the connection: the client sent a malformed message"
-            );
-        }
-        self.disconnect_for("malformed message", code, advice.unwrap_or_default(), cx);
-    }
-
-    /// Ends a socket whose credentials have expired. Every Phoenix client reconnects after this close code.
-    #[cold]
-    fn expire(&mut self, cx: &mut transport::Context<'_>) {
-        self.client.logged_out.store(true, Ordering::Relaxed);
-        self.log_end(|client| story::closing(client, story::EXPIRED, CloseCode::GOING_AWAY));
-        cx.close(CloseCode::GOING_AWAY, Reason::Expired.error());
-        self.end_now(&Reason::Expired, cx);
-    }
-
-    /// Closes the connection because the node may have missed a broadcast for this client, or the client's logout.
-    #[cold]
-    fn handle_fallen_behind(&mut self, cx: &mut transport::Context<'_>) {
-        self.disconnect(CloseCode::TRY_AGAIN_LATER, "node fell behind", cx);
-    }
-
-    fn log_out(&mut self, cause: RemovalCause, cx: &mut transport::Context<'_>) {
-        self.disconnect_for(story::logout_reason(cause), CloseCode::GOING_AWAY, "", cx);
-    }
-
-    /// Closes the connection. The client and the log get the same `reason`.
-    fn disconnect(&mut self, code: CloseCode, reason: &str, cx: &mut transport::Context<'_>) {
-        self.disconnect_for(reason, code, reason, cx);
-    }
-
-    /// Closes the connection. The log gets `cause`, and the client gets `reason`.
-    fn disconnect_for(&mut self, cause: &str, code: CloseCode, reason: &str, cx: &mut transport::Context<'_>) {
-        self.log_end(|client| story::closing(client, cause, code));
-        cx.close(code, reason);
-        self.end_now(&Reason::Closed, cx);
-    }
-
-    /// Ends the channels of a closing connection at once, and ignores further messages. This does not wait for the
-    /// client, which may need a long time to read the Close frame.
-    fn end_now(&mut self, reason: &Reason, cx: &mut transport::Context<'_>) {
-        self.count_dropped(cx);
-        self.end(reason, QueuedWorkPolicy::Drop, cx);
     }
 }
