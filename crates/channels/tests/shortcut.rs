@@ -1,6 +1,8 @@
 //! Tests the fast path for pushes, on which the channel parses the payload without an earlier check that it is JSON.
 //! The fast and the usual path give the same answers, unless the channel's type accepts text that is not JSON.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use wingbeat_channels::{
@@ -22,6 +24,11 @@ impl Socket for User {
         routes.channel::<Echo<Value>>("any");
         routes.channel::<Echo<Way>>("way");
         routes.channel::<Echo<IsReadable>>("readable");
+        routes.channel::<Guarded>("guarded");
+    }
+
+    fn id(&self) -> Option<String> {
+        Some("ada".into())
     }
 
     async fn connect(_: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
@@ -84,6 +91,39 @@ impl<E: FromEvent + Serialize + Send + 'static> Channel for Echo<E> {
     }
 }
 
+/// A channel with an expiry, whose event type reads any payload on the fast path. It replies with the event.
+struct Guarded;
+
+#[derive(Deserialize)]
+struct AnyEvent {
+    event: String,
+    #[serde(rename = "payload")]
+    _payload: Value,
+}
+
+impl Channel for Guarded {
+    type Socket = User;
+    type In = AnyEvent;
+
+    async fn join(_: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
+        cx.expire_in(Duration::from_secs(3600));
+        Ok(Self.into())
+    }
+
+    async fn handle_in(&mut self, AnyEvent { event, .. }: AnyEvent, cx: &mut Context<Self>) -> Outcome {
+        match event.as_str() {
+            // A kick from another thread waits in the inbox, while the worker handles the next push of the same read.
+            "kick" => {
+                let endpoint = cx.endpoint().clone();
+                std::thread::spawn(move || endpoint.kick("ada", "guarded")).join().unwrap().unwrap();
+            }
+            "expire" => cx.expire_in(Duration::ZERO),
+            _ => return Outcome::ok(format!("handled {event}")),
+        }
+        Outcome::NoReply
+    }
+}
+
 fn serve() -> Started {
     let options = || MountOptions::new().with_payload_errors(true).with_max_malformed(10_000);
     let running = Endpoint::new(Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1))
@@ -96,12 +136,14 @@ fn serve() -> Started {
 
 /// Everything that a new member of `topic` gets for `frame`.
 fn answers(running: &Started, way: &str, topic: &str, frame: &str) -> Vec<String> {
+    answers_to_all(running, way, topic, &[frame])
+}
+
+/// Like `answers`, for several frames in one write.
+fn answers_to_all(running: &Started, way: &str, topic: &str, frames: &[&str]) -> Vec<String> {
     let mut client = Client::connect(running.local_addr(), &format!("/{way}/websocket?vsn=2.0.0"));
-    client.send_all(&[
-        &format!(r#"["1","1","{topic}","phx_join",{{}}]"#),
-        frame,
-        r#"[null,"end","phoenix","heartbeat",{}]"#,
-    ]);
+    let join = format!(r#"["1","1","{topic}","phx_join",{{}}]"#);
+    client.send_all(&[&[join.as_str()], frames, &[r#"[null,"end","phoenix","heartbeat",{}]"#]].concat());
     std::iter::repeat_with(|| client.recv()).skip(1).take_while(|answer| !answer.contains(r#""end""#)).collect()
 }
 
@@ -122,6 +164,28 @@ fn a_channel_learns_whether_a_payload_has_passed_the_scan() {
         let push = format!(r#"["1","2","readable","say",{payload}]"#);
         let reply = format!(r#"["1","2","readable","phx_reply",{{"response":{is_readable},"status":"ok"}}]"#);
         assert_eq!(answers(&running, "usual", "readable", &push), [reply]);
+    }
+}
+
+#[test]
+fn both_ways_make_the_same_checks_before_a_push() {
+    let running = serve();
+    for way in ["shortcut", "usual"] {
+        for (first, join_ref, event, is_handled) in [
+            ("wait", "1", "say", true),
+            ("wait", "1", "phx_answer", true),
+            ("wait", "0", "say", false),
+            ("wait", "0", "phx_answer", false),
+            ("wait", "1", "reauth", false),
+            ("wait", "1", "phx_presence", false),
+            ("kick", "1", "say", false),
+            ("expire", "1", "say", false),
+        ] {
+            let before = format!(r#"["1","2","guarded","{first}",{{"n":1}}]"#);
+            let push = format!(r#"["{join_ref}","3","guarded","{event}",{{"n":1}}]"#);
+            let answers = answers_to_all(&running, way, "guarded", &[&before, &push]).concat();
+            assert_eq!(answers.contains(&format!("handled {event}")), is_handled, "{way}: {push}: {answers}");
+        }
     }
 }
 

@@ -166,6 +166,12 @@ struct JoinedChannel<C: Channel> {
     cx: Context<C>,
 }
 
+/// What a push does to a channel with an expiry, in place of calling `handle_in`.
+enum ExpiryStep {
+    End,
+    Renew,
+}
+
 impl<C: Channel> Actor for JoinedChannel<C> {
     fn handle_replied(mut self: Box<Self>) -> Result<Activation, Box<dyn Actor>> {
         let CurrentMessage::Join(after_reply) = std::mem::replace(&mut self.cx.request, CurrentMessage::None) else {
@@ -189,13 +195,13 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         check: PayloadCheck,
         message_ref: RefBuf,
     ) -> Result<Activation, Box<dyn Actor>> {
-        if self.cx.expires() {
-            if self.cx.has_expired() {
-                return Ok(Box::pin(std::future::ready(CallbackEnd::Handled(self, Outcome::stop(Reason::Expired)))));
+        match self.expiry_step(name.as_str()) {
+            Some(ExpiryStep::End) => {
+                let end = CallbackEnd::Handled(self, Outcome::stop(Reason::Expired));
+                return Ok(Box::pin(std::future::ready(end)));
             }
-            if name.as_str() == Some(events::REAUTH) {
-                return Ok(self.reauth(payload.to_payload(), message_ref));
-            }
+            Some(ExpiryStep::Renew) => return Ok(self.reauth(payload.to_payload(), message_ref)),
+            None => {}
         }
         // Reading the event may run the application's own `Deserialize`, which may panic.
         let event = match catch_unwind(AssertUnwindSafe(|| C::In::from_checked_event(name, payload, check))) {
@@ -227,7 +233,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         message_ref: &Ref<'_>,
     ) -> Result<Activation, Box<dyn Actor>> {
         let Some(watch) = Watch::unless_wanted(self.cx.watched(), C::LOG_HANDLE_IN) else { return Err(self) };
-        if self.cx.has_expired() {
+        if self.expiry_step(Some(name)).is_some() {
             return Err(self);
         }
         match catch_unwind(AssertUnwindSafe(|| C::In::from_unchecked_event(name, payload))) {
@@ -348,6 +354,18 @@ impl<C: Channel> Actor for JoinedChannel<C> {
 }
 
 impl<C: Channel> JoinedChannel<C> {
+    /// Checks the channel's own expiry before a push of `event`. The multiplexer has checked that of the socket.
+    #[inline]
+    fn expiry_step(&self, event: Option<&str>) -> Option<ExpiryStep> {
+        if !self.cx.expires() {
+            return None;
+        }
+        if self.cx.has_expired() {
+            return Some(ExpiryStep::End);
+        }
+        (event == Some(events::REAUTH)).then_some(ExpiryStep::Renew)
+    }
+
     #[inline]
     fn begin_handle_in(mut self: Box<Self>, event: C::In, message_ref: RefBuf, watch: Watch) -> Activation {
         self.cx.cancel_timeout();

@@ -1,5 +1,6 @@
 //! Once the node has learnt of a client's logout, kick or expiry, it handles no further message of that client, and
-//! accepts no join from it. [`lost_right`](OpenSocket::lost_right) checks this rule.
+//! accepts no join from it. [`lost_right`](OpenSocket::lost_right) checks this rule: for each
+//! message in `routing.rs`, and again wherever work has waited.
 //!
 //! The check itself ends no channel. An event or an alarm does that later. It is already in the worker's inbox, behind
 //! the earlier broadcasts, which the client must still get.

@@ -9,7 +9,7 @@
 use std::task::Poll;
 
 use tokio::sync::oneshot;
-use wingbeat_phoenix::hooks::PayloadCheck;
+use wingbeat_phoenix::hooks::{PayloadCheck, UncheckedMessage};
 use wingbeat_phoenix::{Message, Name, Outgoing, Ref, Topic};
 use wingbeat_transport as transport;
 
@@ -18,25 +18,46 @@ use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, Busy, SlotStage, TaskActivity};
 use crate::callback::{discard, poll_once};
 use crate::channel::{
-    Activation, Actor, CallbackEnd, CallbackTask, FiredAlarm, Outcome, Reply, ShutdownGrace, SpareTask, TaskReport,
-    TimeLimit,
+    Activation, CallbackEnd, CallbackTask, FiredAlarm, Outcome, Reply, ShutdownGrace, SpareTask, TaskReport, TimeLimit,
 };
 use crate::reason::Reason;
 
 impl OpenSocket<'_> {
     /// Passes a push of the client to the `handle_in` of an idle channel.
-    pub(super) fn deliver(
+    pub(super) fn start_push(
         &mut self,
         index: usize,
-        join: ActiveJoin,
-        actor: Box<dyn Actor>,
         message: &Message<'_>,
         check: PayloadCheck,
         cx: &mut transport::Context<'_>,
     ) {
+        let (join, actor) = self.slots.take_idle(index);
         match actor.handle_in(&message.event, message.payload, check, message.message_ref.to_buf()) {
             Ok(activation) => self.run(index, join, activation, Some((&message.message_ref, message.len())), cx),
             Err(actor) => self.crash(index, join, actor, Reason::Crashed, cx),
+        }
+    }
+
+    /// Like [`start_push`](Self::start_push), for a payload that may not be JSON. Returns `false`, and changes
+    /// nothing, if the channel needs a checked payload.
+    #[inline]
+    pub(super) fn start_unchecked_push(
+        &mut self,
+        index: usize,
+        event: &str,
+        message: &UncheckedMessage<'_>,
+        cx: &mut transport::Context<'_>,
+    ) -> bool {
+        let (join, actor) = self.slots.take_idle(index);
+        match actor.handle_unchecked(event, message.payload, &message.message_ref) {
+            Ok(activation) => {
+                self.run(index, join, activation, Some((&message.message_ref, message.len())), cx);
+                true
+            }
+            Err(actor) => {
+                self.slots[index].stage = SlotStage::Idle(join, actor);
+                false
+            }
         }
     }
 
@@ -186,7 +207,7 @@ impl OpenSocket<'_> {
         space: impl Future<Output = ()> + Send + 'static,
         cx: &mut transport::Context<'_>,
     ) {
-        let SlotStage::Idle(join, actor) = self.slots.take(index) else { unreachable!("the caller has checked it") };
+        let (join, actor) = self.slots.take_idle(index);
         let (wait, given_up) = oneshot::channel();
         let activation = Box::pin(async move {
             tokio::select! {

@@ -24,14 +24,8 @@ use crate::worker::Deliveries;
 impl OpenSocket<'_> {
     /// Handles a leave. The client gets the reply first, then `phx_close`, then the pushes of `terminate` (protocol.md,
     /// "Leaving, closing, crashing").
-    pub(super) fn leave(
-        &mut self,
-        index: usize,
-        join: ActiveJoin,
-        actor: Box<dyn Actor>,
-        message: &Message<'_>,
-        cx: &mut transport::Context<'_>,
-    ) {
+    pub(super) fn leave(&mut self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) {
+        let (join, actor) = self.slots.take_idle(index);
         self.reply(&join.join_ref.stamp().as_ref(), message, "ok", None, cx);
         self.close(index, &join, actor, &Reason::Left, cx);
     }

@@ -16,7 +16,8 @@
 //! state of a client.
 //!
 //! [`Multiplexer`] is generic, so each application compiles it again. It therefore only passes events on to
-//! [`OpenSocket`], which is not generic. Most files of this folder add methods to `OpenSocket`.
+//! [`OpenSocket`], which is not generic. Most files of this folder add methods to `OpenSocket`. A push passes through
+//! `receiving.rs`, `admission.rs`, `routing.rs` and `callbacks.rs`, in this order.
 //!
 //! The folder uses these words:
 //!
@@ -54,7 +55,6 @@ mod recovery;
 mod rejoining;
 mod replies;
 mod routing;
-mod shortcut;
 mod slots;
 
 use std::any::Any;

@@ -102,16 +102,17 @@ impl OpenSocket<'_> {
         message.event.as_str() == Some(events::ANSWER) && self.settle_question(message, cx).is_some()
     }
 
-    /// Replies to a `phx_answer` that answers no open question, and returns `true`. Returns `false` if the channel must
-    /// get the message instead: a route that has never asked a question may use the event for something else.
+    /// Whether any channel of the same route as the one in slot `index` has asked a question.
     #[cold]
-    pub(super) fn ignore_answer(&self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) -> bool {
-        let slot = &self.slots[index];
-        let route = self.client.mounted.routes.find(self.socket.unscope(&slot.topic));
-        if !route.is_some_and(|route| route.has_asked.load(Ordering::Relaxed)) {
-            return false;
-        }
-        if let Some(join) = slot.join()
+    pub(super) fn has_asked(&self, index: usize) -> bool {
+        let route = self.client.mounted.routes.find(self.socket.unscope(&self.slots[index].topic));
+        route.is_some_and(|route| route.has_asked.load(Ordering::Relaxed))
+    }
+
+    /// Replies to a `phx_answer` that answers no open question.
+    #[cold]
+    pub(super) fn ignore_answer(&self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) {
+        if let Some(join) = self.slots[index].join()
             && join.join_ref.accepts(&message.join_ref)
         {
             let join_ref = join.join_ref.stamp().as_ref();
@@ -120,7 +121,6 @@ impl OpenSocket<'_> {
                 Err(_) => self.refuse(&join_ref, message, MALFORMED, cx),
             }
         }
-        true
     }
 
     /// Makes all unanswered questions of the channel with the number `instance` fail with `AskError::Ended`.

@@ -7,26 +7,28 @@ use wingbeat_websocket::CloseCode;
 
 use super::admission::Admission;
 use super::open_socket::OpenSocket;
+use super::routing::MessageRoute;
 use crate::serializers::with_scratch;
 
 impl OpenSocket<'_> {
     pub(super) fn handle_message(&mut self, message: transport::Message<'_>, cx: &mut transport::Context<'_>) {
-        if self.has_expired() {
-            return self.expire(cx);
-        }
         if self.ignores_messages(cx) {
             return;
         }
 
-        // Try the fast path first: split the message into its fields, without checking that its payload is JSON.
+        // Split the message into its fields, without checking that its payload is JSON.
         let unchecked = match message {
             transport::Message::Text(text) => self.client.serializer().decode_unchecked(text),
             transport::Message::Binary(_) => None,
         };
         if let Some(unchecked) = &unchecked
-            && self.take_shortcut(unchecked, cx)
+            && self.try_unchecked_push(unchecked, cx)
         {
             return;
+        }
+        // Whatever an expired client sends closes its connection, even if the timer has not fired yet.
+        if self.has_expired() {
+            return self.expire(cx);
         }
 
         let handled = with_scratch(|scratch| {
@@ -55,6 +57,25 @@ impl OpenSocket<'_> {
             Ok(_) => {}
             Err(error) => self.handle_malformed(&error.outline(), self.advice(message, &error), cx),
         }
+    }
+
+    /// Saves a pass over the most frequent message, a push to an idle channel: the channel parses the payload straight
+    /// from the frame, without a check that it is JSON. Returns `false`, and changes nothing, in all other cases.
+    ///
+    /// The docs of `Channel::In` name the two effects. A type whose `Deserialize` ignores errors may accept text that
+    /// is not JSON, although that text never reaches the application or another client. And a payload that the type
+    /// rejects is deserialized a second time.
+    #[inline]
+    fn try_unchecked_push(&mut self, message: &UncheckedMessage<'_>, cx: &mut transport::Context<'_>) -> bool {
+        if self.admits_every_push()
+            && let Some(event) = message.event.as_str()
+            && let MessageRoute::Push(index) = self.route(message.topic.as_str(), Some(event), &message.join_ref)
+            && self.start_unchecked_push(index, event, message, cx)
+        {
+            self.apply_backpressure_if_large(message.len(), cx);
+            return true;
+        }
+        false
     }
 
     pub(super) fn handle_unchecked_text(&mut self, text: &[u8], cx: &mut transport::Context<'_>) {

@@ -19,14 +19,8 @@ use crate::worker::Deliveries;
 
 impl OpenSocket<'_> {
     /// Handles a second join of the same topic while no callback waits: the old channel terminates first.
-    pub(super) fn rejoin_idle(
-        &mut self,
-        index: usize,
-        mut join: ActiveJoin,
-        actor: Box<dyn Actor>,
-        message: &Message<'_>,
-        cx: &mut transport::Context<'_>,
-    ) {
+    pub(super) fn rejoin_idle(&mut self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) {
+        let (mut join, actor) = self.slots.take_idle(index);
         self.log_rejoin(index);
         if self.client.catches_up && actor.has_only_direct_broadcasts() && !actor.has_expired() {
             self.note_channel_end(index, &join, &Reason::Duplicate);

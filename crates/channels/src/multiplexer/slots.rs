@@ -311,6 +311,13 @@ impl TopicSlots {
         std::mem::replace(&mut self.0[index].stage, SlotStage::Vacant)
     }
 
+    /// Like [`take`](Self::take), for a channel that the caller has found idle.
+    #[inline]
+    pub(super) fn take_idle(&mut self, index: usize) -> (ActiveJoin, Box<dyn Actor>) {
+        let SlotStage::Idle(join, actor) = self.take(index) else { unreachable!("the caller has checked it") };
+        (join, actor)
+    }
+
     pub(super) fn drain(&mut self) -> impl Iterator<Item = TopicSlot> + use<> {
         std::mem::take(&mut self.0).into_iter()
     }
