@@ -98,7 +98,7 @@ pub use channel::{
     SocketRef, TryChannel,
 };
 pub use config::{Config, ConfigError};
-pub use delivery::{BroadcastKey, DROPPED, KeyFn, WhenSlow};
+pub use delivery::{BroadcastKey, DROPPED, WhenSlow};
 pub use endpoint::{Endpoint, Running};
 pub use error::Error;
 pub use handle::{ChannelStatus, EndpointHandle, ListedChannel, ListedSocket};

@@ -48,7 +48,7 @@ async fn expire(payload: &Payload, cx: &mut Context<impl Channel>) {
     }
     match payload["seconds"].as_u64() {
         Some(seconds) => cx.expire_in(Duration::from_secs(seconds)),
-        None => cx.ask_for_credentials(),
+        None => wingbeat_channels::hooks::ask_for_credentials(cx),
     }
 }
 

@@ -25,7 +25,7 @@ pub use wingbeat_channels::typescript;
 pub use wingbeat_channels::{
     ApiOptions, Ask, AskError, Broadcast, BroadcastError, BroadcastKey, CallError, Caller, Channel, ChannelHandle,
     Config, ConnectInfo, Context, DROPPED, Delivery, Endpoint, EndpointHandle, Error, History, Info, Intercepted,
-    Joined, KeyFn, Lagged, Limit, LoginTime, LongPollOptions, MountOptions, Msgpack, Outcome, Param, Params, Payload,
+    Joined, Lagged, Limit, LoginTime, LongPollOptions, MountOptions, Msgpack, Outcome, Param, Params, Payload,
     Presence, PresenceOptions, PushError, Rate, RateError, RateLimits, RawEvent, Reason, Refusal, Reply, ReplyError,
     RevokeError, RouteOptions, Routes, Running, Socket, SocketRef, SubscribeError, Subscription, Topic, TrackError,
     Tracked, TryChannel, View, WhenSlow, online, presence, pubsub, token,

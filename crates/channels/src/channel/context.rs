@@ -251,10 +251,8 @@ impl<C: Channel> Context<C> {
         });
     }
 
-    /// Keeps asking the client for new credentials, until the channel gets an expiry. This is a hook for the standalone
-    /// server, whose channels can go on with fewer rights when their token has expired.
-    #[doc(hidden)]
-    pub fn ask_for_credentials(&mut self) {
+    /// Keeps asking the client for new credentials, until the channel gets an expiry.
+    pub(crate) fn ask_for_credentials(&mut self) {
         self.set_expiry(ExpiryPlan::Overdue { since: tokio::time::Instant::now() });
     }
 
@@ -547,8 +545,8 @@ impl<C: Channel> Context<C> {
     /// ```
     ///
     /// # Errors
-    /// The channel already has [`MountOptions::max_subscriptions`](crate::MountOptions::max_subscriptions), or the
-    /// inbox of its worker is full.
+    /// The channel already has its [maximum of subscriptions](crate::MountOptions::with_max_subscriptions), or
+    /// the inbox of its worker is full.
     pub fn subscribe(&mut self, topic: impl Into<Topic>) -> Result<(), SubscribeError> {
         let topic = topic.into();
         if !self.repeatable_mut().is_some_and(|repeatable| repeatable.take_earlier_subscription(&topic)) {
@@ -643,10 +641,6 @@ pub enum PushError {
     /// The payload is neither a JSON object nor bytes, or the client's serializer cannot encode the message.
     #[error(transparent)]
     Encode(#[from] EncodeError),
-    #[deprecated(note = "no method returns it: a push in `join` follows the reply")]
-    #[doc(hidden)]
-    #[error("join must not push: its reply comes first")]
-    Joining,
     /// The inbox of the connection's worker is full.
     #[error("the push cannot be sent: {0}")]
     Send(#[from] SendError),

@@ -58,8 +58,6 @@ pub(crate) struct ChannelExpiry {
     alarm: Mutex<Option<ExpiryAlarm<Weak<Self>>>>,
 }
 
-wingbeat_base::unwind_safe!(ChannelExpiry);
-
 impl ChannelExpiry {
     /// Creates the expiry, and asks the multiplexer to set its first alarm.
     pub(crate) fn start(connection: &ConnectionHandle, instance: u32, plan: ExpiryPlan) -> Arc<Self> {

@@ -45,8 +45,6 @@ pub struct ChannelHandle {
     pub(super) lineage: Option<Arc<Lineage>>,
 }
 
-wingbeat_base::unwind_safe!(ChannelHandle);
-
 impl ChannelHandle {
     /// Sends `info` to the channel's [`handle_info`](crate::Channel::handle_info) and does not wait, like Elixir's
     /// `cast`. To get an answer, use [`call`](Self::call). An info that is sent during `join` arrives after the reply

@@ -223,23 +223,20 @@ impl<C: Channel> Context<C> {
         self.rare.as_mut()?.repeatable.as_deref_mut()
     }
 
-    /// Whether the running `join` is a repetition for a renewed socket. This is a hook for rooms.
-    #[doc(hidden)]
-    pub fn is_repeating_join(&self) -> bool {
+    /// Whether the running `join` is a repetition for a renewed socket.
+    pub(crate) fn is_repeating_join(&self) -> bool {
         self.repeatable().is_some_and(|repeatable| repeatable.earlier.is_some())
     }
 
-    /// Records the membership that `join` has in a room. This is a hook for rooms.
-    #[doc(hidden)]
-    pub fn note_seat(&mut self, seat: Weak<Seat>, meta: Payload) {
+    /// Records the membership that `join` has in a room.
+    pub(crate) fn note_seat(&mut self, seat: Weak<Seat>, meta: Payload) {
         if let Some(repeatable) = self.repeatable_mut() {
             repeatable.effects.get_or_insert_default().seat = Some((seat, meta));
         }
     }
 
-    /// The membership of the earlier `join`, if it has the same `meta`. This is a hook for rooms.
-    #[doc(hidden)]
-    pub fn take_earlier_seat(&mut self, meta: &Payload) -> Option<Arc<Seat>> {
+    /// The membership of the earlier `join`, if it has the same `meta`.
+    pub(crate) fn take_earlier_seat(&mut self, meta: &Payload) -> Option<Arc<Seat>> {
         let (seat, earlier_meta) = self.repeatable_mut()?.earlier.as_mut()?.seat.take()?;
         is_same(meta, &earlier_meta).then_some(seat)
     }

@@ -149,8 +149,6 @@ impl fmt::Debug for Intercepted {
 #[derive(Clone)]
 pub struct View(Arc<ViewData>);
 
-wingbeat_base::unwind_safe!(View);
-
 struct ViewData {
     payload: Payload,
     frames: PushFrames,

@@ -45,4 +45,4 @@ pub(crate) use subscription::{Metadata, Subscribers};
 pub(crate) use topic_members::{MemberIndex, TopicMembers};
 pub(crate) use user_connections::{ConnectionQuestion, UserConnection, UserConnections};
 pub(crate) use when_slow::SlowPolicy;
-pub use when_slow::{BroadcastKey, DROPPED, KeyFn, WhenSlow};
+pub use when_slow::{BroadcastKey, DROPPED, WhenSlow};

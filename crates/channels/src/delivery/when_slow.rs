@@ -68,14 +68,14 @@ impl WhenSlow {
     /// Keeps only the newest broadcast of each event.
     #[must_use]
     pub fn latest_by_event() -> Self {
-        Self::LatestByKey(BroadcastKey::Event)
+        Self::LatestByKey(BroadcastKey(KeySource::Event))
     }
 
     /// Keeps only the newest broadcast for each event and each value of `field`, a field at the top level of the
     /// payload. For payloads without the field, the event alone is the key.
     #[must_use]
     pub fn latest_by_field(field: impl Into<Cow<'static, str>>) -> Self {
-        Self::LatestByKey(BroadcastKey::Field(field.into()))
+        Self::LatestByKey(BroadcastKey(KeySource::Field(field.into())))
     }
 
     /// Keeps only the newest broadcast of each key. A broadcast with the key `None` replaces no other, and is dropped
@@ -83,17 +83,20 @@ impl WhenSlow {
     /// A panic counts as `None`.
     #[must_use]
     pub fn latest_by(key: impl Fn(&Broadcast) -> Option<String> + Send + Sync + 'static) -> Self {
-        Self::LatestByKey(BroadcastKey::By(Arc::new(key)))
+        Self::LatestByKey(BroadcastKey(KeySource::By(Arc::new(key))))
     }
 }
 
 /// Computes the key of a broadcast. A broadcast with the key `None` replaces no other.
-pub type KeyFn = Arc<dyn Fn(&Broadcast) -> Option<String> + Send + Sync>;
+type KeyFn = Arc<dyn Fn(&Broadcast) -> Option<String> + Send + Sync>;
 
-/// The key of a broadcast. A newer broadcast replaces an older one with the same key.
+/// The key of a broadcast. A newer broadcast replaces an older one with the same key. Choose it with
+/// [`WhenSlow::latest_by_event`], [`WhenSlow::latest_by_field`] or [`WhenSlow::latest_by`].
+#[derive(Clone, Debug)]
+pub struct BroadcastKey(KeySource);
+
 #[derive(Clone)]
-#[non_exhaustive]
-pub enum BroadcastKey {
+enum KeySource {
     /// The event.
     Event,
     /// The event, and the value of this field of the payload.
@@ -102,7 +105,7 @@ pub enum BroadcastKey {
     By(KeyFn),
 }
 
-impl fmt::Debug for BroadcastKey {
+impl fmt::Debug for KeySource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Event => f.write_str("Event"),
@@ -112,7 +115,7 @@ impl fmt::Debug for BroadcastKey {
     }
 }
 
-impl BroadcastKey {
+impl KeySource {
     /// A 64-bit hash of the key. Only a few hundred broadcasts wait for one client, so a collision is extremely
     /// unlikely. The seed is random, so clients cannot cause one.
     fn of(&self, broadcast: &Broadcast) -> Option<u64> {
@@ -185,7 +188,7 @@ impl SlowPolicy {
             // This method is never called for `Disconnect`, so any result will do for it.
             WhenSlow::Disconnect | WhenSlow::DropNewest => WhenShed::DropNewest,
             WhenSlow::DropOldest => WhenShed::DropOldest,
-            WhenSlow::LatestByKey(key) => key.of(broadcast).map_or(WhenShed::DropOldest, WhenShed::LatestByKey),
+            WhenSlow::LatestByKey(key) => key.0.of(broadcast).map_or(WhenShed::DropOldest, WhenShed::LatestByKey),
         };
         Shedding { when_shed, max_messages: self.max_messages, max_bytes: self.max_bytes }
     }
@@ -204,7 +207,7 @@ mod tests {
 
     #[test]
     fn keys_tell_which_broadcasts_replace_each_other() {
-        let keys = |key: &BroadcastKey| {
+        let keys = |key: &KeySource| {
             let of = |event, json| key.of(&broadcast(event, json));
             [
                 of("a", r#"{"id":1}"#),
@@ -214,17 +217,17 @@ mod tests {
                 of("a", r#"{"id":1,"y":2}"#),
             ]
         };
-        let same = |key: BroadcastKey, expected: [usize; 5]| {
+        let same = |key: KeySource, expected: [usize; 5]| {
             let keys = keys(&key);
             let first = keys.map(|key| keys.iter().position(|other| *other == key).unwrap());
             assert_eq!(first, expected, "{key:?}");
         };
-        same(BroadcastKey::Event, [0, 0, 2, 0, 0]);
-        same(BroadcastKey::Field("id".into()), [0, 1, 2, 3, 0]);
+        same(KeySource::Event, [0, 0, 2, 0, 0]);
+        same(KeySource::Field("id".into()), [0, 1, 2, 3, 0]);
         let id = |broadcast: &Broadcast| Some(broadcast.payload().parse::<serde_json::Value>().ok()?["id"].to_string());
-        same(BroadcastKey::By(Arc::new(id)), [0, 1, 0, 3, 0]);
-        assert_eq!(BroadcastKey::By(Arc::new(|_| None)).of(&broadcast("a", "{}")), None);
-        assert_eq!(BroadcastKey::By(Arc::new(|_| panic!("asked for"))).of(&broadcast("a", "{}")), None);
+        same(KeySource::By(Arc::new(id)), [0, 1, 0, 3, 0]);
+        assert_eq!(KeySource::By(Arc::new(|_| None)).of(&broadcast("a", "{}")), None);
+        assert_eq!(KeySource::By(Arc::new(|_| panic!("asked for"))).of(&broadcast("a", "{}")), None);
     }
 
     #[test]

@@ -16,7 +16,7 @@ use crate::delivery::{BrokerSubscription, Interest, MemberId, TopicBroker};
 #[non_exhaustive]
 pub enum SubscribeError {
     /// The channel has as many subscriptions as
-    /// [`MountOptions::max_subscriptions`](crate::MountOptions::max_subscriptions).
+    /// [`MountOptions::with_max_subscriptions`](crate::MountOptions::with_max_subscriptions).
     #[error("a channel may have {0} subscriptions, and has them already")]
     TooMany(usize),
     /// The worker has ended, or its inbox is full.
