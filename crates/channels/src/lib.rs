@@ -11,36 +11,10 @@
 //!   from a client while too many of its pushes are pending. A client that hits any other limit receives an error or is
 //!   disconnected.
 //!
-//! # How a push is handled
+//! # Reading the source
 //!
-//! ```text
-//! multiplexer/mod           Handler::handle_message: decode the text
-//! multiplexer/admission     check the rate limits
-//! multiplexer/open_socket   find the channel for the topic
-//! multiplexer/callbacks     poll the callback and send the reply from its Outcome
-//!   channel/joined            Channel::handle_in: application code
-//! ```
-//!
-//! # Layers
-//!
-//! Each layer depends only on the layers below it, which `xtask/tests/layering.rs` enforces.
-//!
-//! ```text
-//! endpoint              what an application configures
-//! mount                 turns a request into a socket
-//! api, multiplexer      the HTTP API for other programs; one client, with its topics and their queues
-//! socket, channel       what an application implements; the two depend on each other
-//! handle                access to the endpoint from any task
-//! online                reports users going online and offline, once per cluster
-//! presence              who is in a topic
-//! pubsub                routes a broadcast through the next four layers
-//! cluster               reaches other nodes through an adapter
-//! worker                delivery order on each worker
-//! history               stores broadcasts for clients that were offline
-//! delivery              topic members on this node
-//! long_poll, sse        the non-WebSocket transports; their shared code is in `over_http`
-//! telemetry, limits, serializers
-//! ```
+//! `ARCHITECTURE.md` in the repository names the layers of this crate, and `docs/internals/message-paths.md` follows a
+//! push, a broadcast and a logout through them.
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 // Only `worker/post.rs` of the channels crate hands work to a worker, see `clippy.toml`.

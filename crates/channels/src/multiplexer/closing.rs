@@ -18,7 +18,7 @@ use crate::worker::Deliveries;
 
 /// What happens to the events and infos that wait in mailboxes when the connection ends.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum QueuedWorkPolicy {
+pub(super) enum QueuedWorkPolicy {
     /// Each channel handles its waiting events and infos before it terminates, as in Phoenix.
     Handle,
     /// The waiting events and infos are dropped, because the client was logged out or has broken a rule.
@@ -105,7 +105,7 @@ impl OpenSocket<'_> {
     }
 
     /// Ends every channel, because the connection is closed or about to be.
-    fn end(&mut self, reason: &Reason, queued: QueuedWorkPolicy, cx: &mut transport::Context<'_>) {
+    pub(super) fn end(&mut self, reason: &Reason, queued: QueuedWorkPolicy, cx: &mut transport::Context<'_>) {
         self.has_ended = true;
         let deliveries = Deliveries::of(cx.turn());
         let connection = self.client.connection.id();

@@ -11,8 +11,9 @@ use wingbeat_transport as transport;
 use wingbeat_transport::hooks::{Newcomer, ServerMemory};
 use wingbeat_websocket::CloseCode;
 
+use super::closing::QueuedWorkPolicy;
 use super::membership::waiting_join_bytes;
-use super::open_socket::{OpenSocket, QueuedWorkPolicy};
+use super::open_socket::OpenSocket;
 use crate::delivery::SOCKET;
 use crate::reason::Reason;
 use crate::refusal::to_millis;

@@ -11,7 +11,7 @@ use super::mailbox::Mailbox;
 use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, Joining, SlotStage, TaskActivity};
 use crate::callback::poll_once;
-use crate::channel::{Actor, CallbackEnd, Outcome};
+use crate::channel::{CallbackEnd, Outcome};
 use crate::delivery::MemberId;
 use crate::reason::Reason;
 use crate::telemetry::logged_id;

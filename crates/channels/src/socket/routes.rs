@@ -11,7 +11,6 @@ use wingbeat_phoenix::hooks::TopicPattern;
 use super::Socket;
 #[cfg(feature = "typescript")]
 use super::declared_types::ChannelTypes;
-use crate::channel::Channel;
 use crate::delivery::{SlowPolicy, WhenSlow};
 use crate::limits::Rate;
 use crate::telemetry::RouteHistograms;
