@@ -27,7 +27,7 @@ const CRATE_RULES: &[CrateRules] = &[
     CrateRules { name: "wingbeat-token", imports: &["wingbeat-base"], never: &["mio", "http", "hyper", "axum"] },
     CrateRules {
         name: "wingbeat-transport",
-        imports: &["wingbeat-base", "wingbeat-websocket"],
+        imports: &["wingbeat-base", "wingbeat-tls", "wingbeat-websocket"],
         never: &["serde", "serde_json"],
     },
     CrateRules {
@@ -123,7 +123,7 @@ const CRATE_RULES: &[CrateRules] = &[
     CrateRules { name: "wingbeat-standalone", imports: &["wingbeat", "wingbeat-base", "wingbeat-tls"], never: &[] },
     CrateRules {
         name: "wingbeat-cli",
-        imports: &["wingbeat-base", "wingbeat", "wingbeat-chat", "wingbeat-standalone"],
+        imports: &["wingbeat-base", "wingbeat", "wingbeat-chat", "wingbeat-standalone", "wingbeat-tls"],
         never: &[],
     },
 ];
