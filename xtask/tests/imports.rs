@@ -38,34 +38,6 @@ impl Imports {
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &BTreeSet<String>)> {
         self.0.iter().map(|(file, imports)| (file.as_str(), imports))
     }
-
-    /// The imports between the folders and files at the top of `src`.
-    pub(crate) fn of_top_folders(&self) -> Self {
-        let top = |file: &String| file.split('/').next().unwrap_or_default().to_owned();
-        let mut folders = BTreeMap::<_, BTreeSet<_>>::new();
-        for (file, imported) in &self.0 {
-            folders.entry(top(file)).or_default().extend(imported.iter().map(top).filter(|other| *other != top(file)));
-        }
-        Self(folders)
-    }
-
-    /// Returns each set of files that all import each other, directly or through others.
-    pub(crate) fn circles(&self) -> BTreeSet<BTreeSet<&str>> {
-        let reached: BTreeMap<_, _> = self.0.keys().map(|file| (file.as_str(), self.reached_from(file))).collect();
-        let circle = |file: &str| {
-            reached[file].iter().copied().filter(|other| reached[other].contains(file)).collect::<BTreeSet<_>>()
-        };
-        reached.keys().map(|file| circle(file)).filter(|circle| !circle.is_empty()).collect()
-    }
-
-    fn reached_from<'s>(&'s self, file: &'s str) -> BTreeSet<&'s str> {
-        let (mut reached, mut left) = (BTreeSet::new(), vec![file]);
-        while let Some(file) = left.pop() {
-            let new = self.0[file].iter().map(String::as_str).filter(|file| reached.insert(*file));
-            left.extend(new);
-        }
-        reached
-    }
 }
 
 /// Returns all paths in `text` that lead into the same crate, relative to the crate's root.
@@ -116,15 +88,4 @@ fn paths_are_found_in_lists_and_in_the_middle_of_code() {
     let text = "use crate::a::{B, c::{D as E, F}};\nfn f(x: crate::g::H<u8>) { super::i::j() }";
     let found: Vec<_> = paths("k/l.rs", text).into_iter().map(|path| path.join("::")).collect();
     assert_eq!(found, ["a::B", "a::c::D", "a::c::F", "g::H", "k::i::j"]);
-}
-
-#[test]
-fn folders_can_form_a_circle_although_their_files_do_not() {
-    let imports =
-        [("a/1.rs", &["b/1.rs"][..]), ("a/2.rs", &[]), ("b/1.rs", &[]), ("b/2.rs", &["a/2.rs"]), ("c.rs", &["a/1.rs"])];
-    let owned =
-        |(file, imported): (&str, &[&str])| (file.to_owned(), imported.iter().map(|&it| it.to_owned()).collect());
-    let files = Imports(imports.into_iter().map(owned).collect());
-    assert!(files.circles().is_empty());
-    assert_eq!(files.of_top_folders().circles(), BTreeSet::from([BTreeSet::from(["a", "b"])]));
 }

@@ -1,6 +1,5 @@
-//! Checks the layers of docs/internals/code-map.md: which crates and files may import which others.
+//! Checks the layers of ARCHITECTURE.md and docs/internals/code-map.md: which crates and files may import which others.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -139,50 +138,22 @@ const PURE_FILE: &str = "This file does no IO.";
 /// The same in a `mod.rs`, for all files of its folder.
 const PURE_FOLDER: &str = "This folder does no IO.";
 
-/// The files and folders of the transport crate in layers, the lowest first. No file may import from a layer above its
+/// The modules of the transport crate in layers, the lowest first. No file may import from a layer above its
 /// own.
 const TRANSPORT_LAYERS: &[&[&str]] = &[
-    &["clock.rs", "closed.rs", "id.rs", "message.rs", "observer", "send_error.rs", "system"],
+    &["clock", "closed", "id", "message", "observer", "send_error", "system"],
     &["budget"],
     &["stream"],
     &["output"],
     &["connection", "options"],
-    &["context.rs", "handle.rs", "handler.rs", "message_stream.rs", "recv_loop", "worker"],
-    &["config.rs", "error.rs", "event_loop", "http", "mount", "server"],
-    &["in_memory.rs", "listen.rs", "service.rs", "workers.rs"],
-    &["fuzzing", "hooks.rs"],
+    &["context", "handle", "handler", "message_stream", "recv_loop", "worker"],
+    &["config", "error", "event_loop", "http", "mount", "server"],
+    &["in_memory", "listen", "service", "workers"],
+    &["fuzzing", "hooks"],
 ];
 
-/// The same for the channels crate.
-const CHANNELS_LAYERS: &[&[&str]] = &[
-    &[
-        "callback.rs",
-        "envelope.rs",
-        "limits",
-        "header_parts.rs",
-        "params.rs",
-        "payload.rs",
-        "reason.rs",
-        "serializers.rs",
-        "times.rs",
-    ],
-    &["long_poll", "over_http", "refusal.rs", "sse", "telemetry"],
-    &["delivery"],
-    &["history"],
-    &["worker"],
-    &["cluster"],
-    &["pubsub"],
-    &["presence"],
-    &["state_file"],
-    &["online"],
-    &["handle"],
-    &["channel", "socket"],
-    &["api", "multiplexer", "probes.rs", "typescript"],
-    &["config", "error.rs", "mount"],
-    &["endpoint"],
-    &["hooks.rs", "testing"],
-    &["fuzzing", "simulation"],
-];
+/// The section of ARCHITECTURE.md whose table lists the modules of the channels crate, the highest first.
+const CHANNELS_SECTION: &str = "## The layers of `channels`";
 
 const IMPURE: &[&str] = &[
     "tokio",
@@ -287,33 +258,35 @@ fn layers_of_the_transport_import_only_from_below() {
     assert_layers("crates/transport", TRANSPORT_LAYERS);
 }
 
+/// Each module is a layer of its own, so no two of them import each other, and each can be read with only those below
+/// it in mind.
 #[test]
-fn layers_of_channels_import_only_from_below() {
-    assert_layers("crates/channels", CHANNELS_LAYERS);
+fn modules_of_channels_import_only_from_below() {
+    let page = read("ARCHITECTURE.md");
+    let (_, section) = page.split_once(CHANNELS_SECTION).expect("ARCHITECTURE.md names the layers");
+    let rows = section.lines().skip_while(|line| !line.starts_with('|')).take_while(|line| line.starts_with('|'));
+    let mut modules = Vec::new();
+    for row in rows {
+        let first_cell = row.split('|').nth(1).unwrap_or_default();
+        modules.extend(first_cell.split('`').skip(1).step_by(2));
+    }
+    for module in &modules {
+        let path = root().join("crates/channels/src").join(module);
+        assert!(path.is_dir() || path.with_extension("rs").is_file(), "channels has no module {module}");
+    }
+    let layers: Vec<_> = modules.chunks(1).rev().collect();
+    assert_layers("crates/channels", &layers);
 }
 
 fn assert_layers(folder: &str, layers: &[&[&str]]) {
-    let imports = imports(folder);
     let layer = |file: &str| {
-        let is_there = |layer: &&[&str]| layer.iter().any(|part| file.split('/').next() == Some(part));
-        layers.iter().position(is_there).unwrap_or_else(|| panic!("{file} is on no layer"))
+        let module = file.split(['/', '.']).next().unwrap_or_default();
+        layers.iter().position(|layer| layer.contains(&module)).unwrap_or_else(|| panic!("{file} is on no layer"))
     };
-    for (file, imported) in imports.iter() {
+    for (file, imported) in imports(folder).iter() {
         for other in imported {
             assert!(layer(other) <= layer(file), "{file} imports {other}, which is above it");
         }
-    }
-}
-
-/// Each folder can then be read with only those below it in mind. A socket routes to its channels, and a channel has its
-/// socket, so these two need each other.
-#[test]
-fn no_circle_of_imports_crosses_a_folder_of_channels() {
-    let files = imports("crates/channels");
-    let allowed = BTreeSet::from(["channel", "socket"]);
-    // Two folders that import each other are tied, even if none of their files form a circle.
-    for circle in files.of_top_folders().circles() {
-        assert_eq!(circle, allowed, "these folders import each other");
     }
 }
 
