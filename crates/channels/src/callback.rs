@@ -11,7 +11,7 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use wingbeat_transport::workers::timeout;
+use wingbeat_transport::hooks::timeout;
 
 thread_local! {
     /// Whether the callback that this thread is polling must be dropped as soon as it waits.

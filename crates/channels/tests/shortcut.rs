@@ -9,8 +9,7 @@ use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, Joined, MountOptions, Outcome, Params, Payload, Refusal, Routes,
     Socket, Topic, not_found,
 };
-use wingbeat_phoenix::hooks::PayloadCheck;
-use wingbeat_phoenix::{FromEvent, Name, PayloadError, PayloadRef};
+use wingbeat_phoenix::{FromEvent, Name, PayloadCheck, PayloadError, PayloadRef};
 
 use crate::support::{Client, Started};
 

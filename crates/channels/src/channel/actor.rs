@@ -8,8 +8,7 @@ use std::any::Any;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use wingbeat_phoenix::hooks::PayloadCheck;
-use wingbeat_phoenix::{Message, Name, Payload, PayloadRef, Ref, RefBuf};
+use wingbeat_phoenix::{Message, Name, Payload, PayloadCheck, PayloadRef, Ref, RefBuf};
 
 use super::expiry::ChannelExpiry;
 use super::forwarder::ForwardedOutcome;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::task::AbortHandle;
 use wingbeat_transport::ConnectionHandle;
-use wingbeat_transport::workers::timeout;
+use wingbeat_transport::hooks::timeout;
 
 use super::command::ChannelCommand;
 use super::expiry::ChannelExpiry;

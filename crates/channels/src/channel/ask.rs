@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 use tokio::sync::oneshot;
 use wingbeat_phoenix::{EncodeError, IntoPayload, Payload, PayloadError};
 use wingbeat_transport::ConnectionHandle;
-use wingbeat_transport::workers::timeout;
+use wingbeat_transport::hooks::timeout;
 
 use super::command::ChannelCommand;
 use super::question::{AskError, Question};

@@ -10,7 +10,7 @@ use wingbeat_base::ExpiryTime;
 use wingbeat_base::escaped::Escaped;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{EncodeError, IntoPayload, Outgoing, Payload, RefBuf, Topic, events};
-use wingbeat_transport::options::Shedding;
+use wingbeat_transport::hooks::Shedding;
 use wingbeat_transport::{ConnectionHandle, EncodedMessage, SendError};
 
 use super::Channel;

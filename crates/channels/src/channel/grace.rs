@@ -10,8 +10,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use wingbeat_base::warn_throttled;
-use wingbeat_phoenix::Topic;
-use wingbeat_phoenix::hooks::PayloadCheck;
+use wingbeat_phoenix::{PayloadCheck, Topic};
 use wingbeat_transport::workers::TaskGuard;
 
 use super::actor::{Activation, CallbackEnd};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 use wingbeat_phoenix::{EncodeError, Name, Outgoing, RefBuf, Serializer, Topic};
-use wingbeat_transport::workers::timeout;
+use wingbeat_transport::hooks::timeout;
 use wingbeat_transport::{ConnectionHandle, SendError};
 
 use super::command::ChannelCommand;

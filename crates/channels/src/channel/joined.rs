@@ -14,9 +14,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::sync::Arc;
 
-use wingbeat_phoenix::hooks::PayloadCheck;
+use wingbeat_phoenix::hooks::shorten;
 use wingbeat_phoenix::{
-    FromEvent, IntoPayload, Message, Name, Payload, PayloadError, PayloadRef, Ref, RefBuf, Topic, events, shorten,
+    FromEvent, IntoPayload, Message, Name, Payload, PayloadCheck, PayloadError, PayloadRef, Ref, RefBuf, Topic, events,
 };
 
 use super::actor::{Activation, Actor, CallbackEnd};

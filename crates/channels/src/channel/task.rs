@@ -28,7 +28,7 @@ use tokio::sync::oneshot;
 use tracing::{Instrument as _, Span};
 use wingbeat_phoenix::Topic;
 use wingbeat_transport::ConnectionHandle;
-use wingbeat_transport::workers::timeout;
+use wingbeat_transport::hooks::timeout;
 
 use super::actor::{Activation, CallbackEnd};
 use super::command::ChannelCommand;

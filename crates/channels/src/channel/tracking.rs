@@ -215,8 +215,9 @@ impl<C: Channel> Context<C> {
     }
 
     /// Pushes `presence_state` to this client, with all presences in the topic. The client then applies the diffs to
-    /// it. If presences are [only counted](PresenceMode::CountOnly), this pushes `presence_count`, and with
-    /// [`PresenceMode::ServerOnly`] nothing. In `join`, the list follows the reply and all other messages of `join`.
+    /// it. If presences are [only counted](crate::PresenceOptions::count_only), this pushes `presence_count`, and with
+    /// [`server_only`](crate::PresenceOptions::server_only) nothing. In `join`, the list follows the reply and all
+    /// other messages of `join`.
     ///
     /// If many clients ask for their first list at the same time, this waits for up to 50 ms, so that they share one.
     ///

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use wingbeat_base::error_throttled;
 use wingbeat_phoenix::{IntoPayload, Outgoing, Payload, RefBuf};
 use wingbeat_transport::EncodedMessage;
-use wingbeat_transport::options::Shedding;
+use wingbeat_transport::hooks::Shedding;
 
 use super::broadcast::Broadcast;
 use super::when_slow::SlowPolicy;

@@ -10,7 +10,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, LazyLock};
 
 use serde_json::value::RawValue;
-use wingbeat_transport::options::{Shedding, WhenShed};
+use wingbeat_transport::hooks::{Shedding, WhenShed};
 
 use super::broadcast::Broadcast;
 

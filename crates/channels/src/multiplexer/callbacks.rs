@@ -9,8 +9,7 @@
 use std::task::Poll;
 
 use tokio::sync::oneshot;
-use wingbeat_phoenix::hooks::{PayloadCheck, UncheckedMessage};
-use wingbeat_phoenix::{Message, Name, Outgoing, Ref, Topic};
+use wingbeat_phoenix::{Message, Name, Outgoing, PayloadCheck, Ref, Topic, UncheckedMessage};
 use wingbeat_transport as transport;
 
 use super::mailbox::{Mailbox, Notification};

@@ -7,8 +7,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Weak;
 
-use wingbeat_phoenix::hooks::PayloadCheck;
-use wingbeat_phoenix::{MessageBuf, Topic, events};
+use wingbeat_phoenix::{MessageBuf, PayloadCheck, Topic, events};
 use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;

@@ -11,7 +11,8 @@ use std::borrow::Cow;
 use std::num::NonZero;
 use std::task::Poll;
 
-use wingbeat_phoenix::{Message, Name, Outgoing, Payload, Ref, Topic, shorten};
+use wingbeat_phoenix::hooks::shorten;
+use wingbeat_phoenix::{Message, Name, Outgoing, Payload, Ref, Topic};
 use wingbeat_transport as transport;
 use wingbeat_transport::hooks::{Newcomer, ServerMemory};
 

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use wingbeat_phoenix::hooks::PayloadCheck;
-use wingbeat_phoenix::{Message, Topic, events};
+use wingbeat_phoenix::{Message, PayloadCheck, Topic, events};
 use wingbeat_transport as transport;
 
 use super::mailbox::{Mailbox, MailboxItem};

@@ -1,7 +1,6 @@
 //! Decodes a client's message, and passes it on to `routing.rs`.
 
-use wingbeat_phoenix::hooks::{PayloadCheck, UncheckedMessage};
-use wingbeat_phoenix::{DecodeError, Serializer as _, V2Json};
+use wingbeat_phoenix::{DecodeError, PayloadCheck, Serializer as _, UncheckedMessage, V2Json};
 use wingbeat_transport as transport;
 use wingbeat_websocket::CloseCode;
 

@@ -3,8 +3,7 @@
 //! [`route`](OpenSocket::route) makes all checks of access and of the join, and changes nothing. No push reaches its
 //! channel without it: neither one that skips the check of its JSON, nor one that has waited in a mailbox.
 
-use wingbeat_phoenix::hooks::PayloadCheck;
-use wingbeat_phoenix::{Message, Ref, events};
+use wingbeat_phoenix::{Message, PayloadCheck, Ref, events};
 use wingbeat_transport as transport;
 
 use super::joining::{TOO_LONG, is_too_long};

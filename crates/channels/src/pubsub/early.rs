@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
-use wingbeat_phoenix::{Payload, Topic, TopicPattern};
+use wingbeat_phoenix::hooks::TopicPattern;
+use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::hooks::{QueueAccount, QueueCharge, ServerMemory};
 
 use super::{BroadcastError, PubSub};

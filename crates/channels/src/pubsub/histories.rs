@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use wingbeat_base::random_bytes;
-use wingbeat_phoenix::{Topic, TopicPattern};
+use wingbeat_phoenix::Topic;
+use wingbeat_phoenix::hooks::TopicPattern;
 use wingbeat_transport::SendError;
 use wingbeat_transport::hooks::{Newcomer, ServerMemory};
 use wingbeat_transport::workers::Workers;

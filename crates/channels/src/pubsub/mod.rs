@@ -25,7 +25,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use wingbeat_base::random_u64;
-use wingbeat_phoenix::{Topic, TopicPattern};
+use wingbeat_phoenix::Topic;
+use wingbeat_phoenix::hooks::TopicPattern;
 use wingbeat_transport::SendError;
 use wingbeat_transport::hooks::ServerMemory;
 use wingbeat_transport::workers::{WorkerId, Workers};

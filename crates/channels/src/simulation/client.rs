@@ -47,7 +47,7 @@ impl OrderClient {
 
     /// Reads all that has arrived.
     pub(super) fn receive(&mut self, world: &mut OrderWorld) -> Result<(), String> {
-        while let Some(OwnedMessage::Text(text)) = self.socket.__memory_client().try_recv() {
+        while let Some(OwnedMessage::Text(text)) = crate::testing::socket::memory_client(&self.socket).try_recv() {
             let frame = serde_json::from_str(&text).expect("the server sends JSON");
             self.handle_frame(frame, world).map_err(|broken| format!("client {}, at {text}: {broken}", self.index))?;
         }

@@ -15,8 +15,7 @@ use crate::delivery::{BrokerSubscription, Interest, MemberId, TopicBroker};
 #[derive(Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SubscribeError {
-    /// The channel has as many subscriptions as
-    /// [`MountOptions::with_max_subscriptions`](crate::MountOptions::with_max_subscriptions).
+    /// The channel has its [maximum of subscriptions](crate::MountOptions::with_max_subscriptions).
     #[error("a channel may have {0} subscriptions, and has them already")]
     TooMany(usize),
     /// The worker has ended, or its inbox is full.

@@ -20,8 +20,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::thread::{self, ThreadId};
 
 use parking_lot::Mutex;
-use wingbeat_transport::hooks::OwnTask;
-use wingbeat_transport::options::Shedding;
+use wingbeat_transport::hooks::{OwnTask, Shedding};
 use wingbeat_transport::workers::{Turn, WorkerId, Workers};
 use wingbeat_transport::{ConnectionHandle, EncodedMessage, SendError};
 
