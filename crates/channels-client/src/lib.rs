@@ -98,14 +98,6 @@ pub use wingbeat_phoenix::{
 pub use wingbeat_websocket::CloseCode;
 pub use wingbeat_websocket::handshake::InvalidUri;
 
-#[deprecated(note = "use `ConnectionEnd`")]
-#[doc(hidden)]
-pub type Closed = ConnectionEnd;
-
-#[deprecated(note = "use `ClientSocketOptions`")]
-#[doc(hidden)]
-pub type SocketOptions = ClientSocketOptions;
-
 /// Connects to the socket mounted at `url` with the default options; [`Socket::connect`] takes others.
 ///
 /// # Errors

@@ -36,7 +36,6 @@ mod attempts;
 mod backoff;
 pub mod callback;
 pub mod connection;
-mod deprecated;
 mod dial;
 mod error;
 mod headers;
@@ -70,26 +69,6 @@ pub use wingbeat_websocket::{
     CloseCode, CloseFrame, Direction, Limits, Message, MessageKind, Opcode, OwnedMessage, ProtocolError, RawFrame,
     Received, Role,
 };
-
-// The old names of enums are re-exports, because `use` cannot import variants through a type alias. The compiler does not
-// warn of a deprecated re-export.
-#[deprecated(note = "use `ClientSendError`")]
-#[doc(hidden)]
-pub use crate::error::ClientSendError as SendError;
-#[deprecated(note = "use `ConnectEvent`")]
-#[doc(hidden)]
-pub use crate::websocket::ConnectEvent as Told;
-#[deprecated(note = "use `EndCause`")]
-#[doc(hidden)]
-pub use crate::websocket::end::EndCause as Cause;
-
-#[deprecated(note = "use `WebSocketEnd`")]
-#[doc(hidden)]
-pub type Closed = WebSocketEnd;
-
-#[deprecated(note = "use `PingOptions`")]
-#[doc(hidden)]
-pub type KeepAlive = PingOptions;
 
 /// Opens a WebSocket at `url` with the default options. Use [`WebSocket::connect`] to set options.
 ///

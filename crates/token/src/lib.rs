@@ -72,8 +72,6 @@ pub struct Tokens {
     key_options: KeyOptions,
 }
 
-wingbeat_base::unwind_safe!(Tokens);
-
 impl Tokens {
     /// Uses the secret as it is written in the configuration: its bytes are the input of the key derivation, and are
     /// not decoded from base64 first.

@@ -65,10 +65,6 @@ pub use self::handle::{Handle, Linked};
 pub use self::options::{Options, Target};
 pub use self::unsent::Unsent;
 
-#[deprecated(note = "use `ClientContext`")]
-#[doc(hidden)]
-pub type Context<'a> = ClientContext<'a>;
-
 /// The callbacks of a client.
 ///
 /// All callbacks except [`handle_disconnect`](Self::handle_disconnect) are synchronous and run on the client's task, so

@@ -20,8 +20,6 @@ const MAX_COOKIES: usize = 3000;
 #[derive(Default)]
 pub struct CookieJar(Mutex<Jar>);
 
-wingbeat_base::unwind_safe!(CookieJar);
-
 #[derive(Default)]
 struct Jar {
     store: CookieStore,

@@ -75,20 +75,6 @@ use crate::websocket::WebSocket;
 use crate::websocket::end::WebSocketEnd;
 use crate::websocket::options::WebSocketOptions;
 
-// `Moment` is the old name of `ObserverEvent`. It is a re-export, because `use` cannot import an enum's variants
-// through a type alias.
-#[deprecated(note = "use `ObserverEvent`")]
-#[doc(hidden)]
-pub use self::event::ObserverEvent as Moment;
-
-#[deprecated(note = "use `ConnectionStatus`")]
-#[doc(hidden)]
-pub type Info = ConnectionStatus;
-
-#[deprecated(note = "use `ReconnectingWebSocket`")]
-#[doc(hidden)]
-pub type KeptWebSocket = ReconnectingWebSocket;
-
 /// An HTTP connection to one server. After a loss it reconnects, and requests wait meanwhile. HTTP/1.1 carries one
 /// request at a time, HTTP/2 many; both carry WebSockets.
 ///
