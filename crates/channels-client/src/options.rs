@@ -33,8 +33,7 @@ pub(crate) const MIN_FUNCTION_TIMEOUT: Duration = Duration::from_secs(20);
 pub struct ClientSocketOptions {
     /// Headers, TLS, proxies and limits of the connection. Default:
     /// [`ConnectOptions::default`](crate::ConnectOptions::default) without automatic Pings, because heartbeats already
-    /// detect a dead server. For the same reason, input from the server restarts a `write_timeout` that you set. Its
-    /// `close_timeout` applies to every close. Absent in a browser.
+    /// detect a dead server. Its `close_timeout` also serves as the normal close timeout. Absent in a browser.
     #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
     pub connect: wingbeat_client::ConnectOptions,
     /// How long the server may take to reply to a push, a join or a leave. Default: 10 s.

@@ -357,7 +357,7 @@ async fn a_server_that_only_sends_does_not_hold_a_client_that_wants_no_more() {
 #[tokio::test(start_paused = true)]
 async fn a_slow_server_gets_the_end_of_an_upload_while_its_messages_are_discarded() {
     // The upload takes longer than each timeout, and the buffer holds all of it.
-    for options in [WebSocketOptions::default(), WebSocketOptions::default().with_close_timeout(6 * PAUSE)] {
+    for options in [WebSocketOptions::default(), WebSocketOptions::default().with_normal_close_timeout(6 * PAUSE)] {
         let (stream, other) = duplex(1 << 20);
         let server = async {
             let mut peer = Peer::accept(other).await;

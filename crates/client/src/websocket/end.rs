@@ -21,9 +21,9 @@ pub struct WebSocketEnd {
     /// Whether the server sent a Close frame, and all messages had been written to the socket before it arrived. This
     /// does not prove that the server has read them: only an answer does.
     pub is_clean: bool,
-    /// The field of [`WebSocketOptions`](crate::WebSocketOptions) whose timeout has expired: `keep_alive`,
-    /// `write_timeout`, `close_timeout` or `delivery_timeout`. The last messages in either direction may then be
-    /// missing.
+    /// The option of [`WebSocketOptions`](crate::WebSocketOptions) whose timeout has expired: `keep_alive`,
+    /// `write_timeout`, `close_timeout`, `normal_close_timeout` or `delivery_timeout`. The last messages in either
+    /// direction may then be missing.
     pub timeout: Option<&'static str>,
 }
 

@@ -308,15 +308,6 @@ impl WebSocket {
         self.state.close(code, reason);
     }
 
-    /// Restarts a [`write_timeout`](WebSocketOptions::write_timeout) that the application has set, unless the
-    /// connection is closing. The channels client promises that any input does so.
-    #[doc(hidden)]
-    pub fn restart_write_timeout(&mut self) {
-        if self.state.deadlines.is_blocked() {
-            self.state.deadlines.restart_write_timeout(&self.state.phase, Instant::now());
-        }
-    }
-
     /// Waits until the connection has ended, and returns how it ended. Discards messages that arrive meanwhile. Does
     /// not start the closing handshake: call [`close`](Self::close) for that. Cancel-safe.
     ///

@@ -11,9 +11,6 @@ use crate::dial::{DialOptions, Proxy, TlsOptions};
 use crate::headers::add_default_headers;
 use crate::random::random;
 
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
-pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
-
 /// Options for [`WebSocket::connect`](crate::WebSocket::connect): the options of the WebSocket, and how to reach its
 /// server.
 ///
@@ -126,20 +123,15 @@ pub struct WebSocketOptions {
     pub keep_alive: Option<PingOptions>,
     /// The timeout of the opening handshake, from the request to the complete response. Default: 30 s.
     pub handshake_timeout: Duration,
-    /// How long the server may neither read nor send during the closing handshake. Default: 5 s.
+    /// How long the server may take to answer a close with a code other than 1000, and to close the TCP connection
+    /// after both Close frames. Default: 5 s.
     ///
-    /// Each written byte restarts this timeout, and so does input, with the exceptions below. After both sides have
-    /// sent a Close frame, it limits the time until the server closes the TCP connection. While output waits for the
-    /// server to read, the client waits at least 15 s, or for the [`write_timeout`](Self::write_timeout) that you have
-    /// set.
+    /// Each written byte restarts this timeout. After you close with a code other than 1000, input does not restart it,
+    /// so a server that keeps sending cannot hold the client. [`WebSocket::closed`](crate::WebSocket::closed) has a
+    /// similar rule for the messages that it discards.
     ///
-    /// The default does not limit the wait for the answer to a close with 1000, because a slow server may still be
-    /// reading your messages. That server may be silent for as long as [`keep_alive`](Self::keep_alive) allows. A
-    /// timeout that you set applies to every close.
-    ///
-    /// After you close with another code than 1000, input does not restart the timeout, so a server that keeps sending
-    /// cannot hold the client. [`WebSocket::closed`](crate::WebSocket::closed) has a similar rule for the messages that
-    /// it discards.
+    /// This timeout does not limit the wait for the answer to a close with 1000, because a slow server may still be
+    /// reading your messages; see [`with_normal_close_timeout`](Self::with_normal_close_timeout).
     pub close_timeout: Duration,
     /// The longest total time of the closing handshake, even if data is still transferred; `None`: no limit. Default:
     /// 10 min.
@@ -147,17 +139,13 @@ pub struct WebSocketOptions {
     /// How long the server may read nothing while output waits, whatever it sends. Then the connection ends with
     /// [`EndCause::Stalled`](crate::EndCause::Stalled). Default: 10 min.
     ///
-    /// With the default, the wait ends sooner if the server also sends nothing for as long as
-    /// [`keep_alive`](Self::keep_alive) allows. It ends after 15 s if you have closed with another code than 1000, or
-    /// the server has broken the protocol.
+    /// The wait ends sooner if the server also sends nothing for as long as [`keep_alive`](Self::keep_alive) allows. It
+    /// ends after at most 15 s if you have closed with a code other than 1000, or the server has broken the protocol.
     pub write_timeout: Duration,
     /// The maximum size of the output that may wait, in bytes. Sending more fails with
     /// [`ClientSendError::Full`](crate::ClientSendError::Full), but a single message may be larger. Default: 16 MiB.
     pub max_output_bytes: usize,
-    /// Whether `with_close_timeout` was called, perhaps with the default value.
-    is_close_timeout_set: bool,
-    /// Whether `with_write_timeout` was called, perhaps with the default value.
-    is_write_timeout_set: bool,
+    pub(crate) normal_close_timeout: Option<Duration>,
 }
 
 impl WebSocketOptions {
@@ -185,10 +173,20 @@ impl WebSocketOptions {
         Self { handshake_timeout, ..self }
     }
 
-    /// Sets how long the server may neither read nor send during the closing handshake.
+    /// Sets the [`close_timeout`](Self::close_timeout).
     #[must_use]
     pub fn with_close_timeout(self, close_timeout: Duration) -> Self {
-        Self { close_timeout, is_close_timeout_set: true, ..self }
+        Self { close_timeout, ..self }
+    }
+
+    /// Sets how long the server may neither read nor send while the client waits for the answer to a close with 1000,
+    /// or writes its remaining output after the server has closed. Blocked output gets at least 15 s.
+    ///
+    /// Default: `None`, which lets the server be silent for as long as [`keep_alive`](Self::keep_alive) allows. A short
+    /// timeout can lose messages that a slow server has not read yet.
+    #[must_use]
+    pub fn with_normal_close_timeout(self, normal_close_timeout: impl Into<Option<Duration>>) -> Self {
+        Self { normal_close_timeout: normal_close_timeout.into(), ..self }
     }
 
     /// Sets the longest total time of the closing handshake; `None`: no limit.
@@ -200,23 +198,13 @@ impl WebSocketOptions {
     /// Sets how long the server may read nothing while output waits.
     #[must_use]
     pub fn with_write_timeout(self, write_timeout: Duration) -> Self {
-        Self { write_timeout, is_write_timeout_set: true, ..self }
+        Self { write_timeout, ..self }
     }
 
     /// Sets the maximum size of the output that may wait, in bytes.
     #[must_use]
     pub fn with_max_output_bytes(self, max_output_bytes: usize) -> Self {
         Self { max_output_bytes, ..self }
-    }
-
-    /// Whether the application has chosen the close timeout, through the method or the field.
-    pub(super) fn has_own_close_timeout(&self) -> bool {
-        self.is_close_timeout_set || self.close_timeout != CLOSE_TIMEOUT
-    }
-
-    /// The write timeout, if the application has chosen it.
-    pub(super) fn own_write_timeout(&self) -> Option<Duration> {
-        (self.is_write_timeout_set || self.write_timeout != WRITE_TIMEOUT).then_some(self.write_timeout)
     }
 
     /// The opening handshake for `uri`. Fails if the options contain something that must not be sent.
@@ -238,12 +226,11 @@ impl Default for WebSocketOptions {
             limits: Limits::DEFAULT.with_max_message_bytes(64 << 20),
             keep_alive: Some(PingOptions::DEFAULT),
             handshake_timeout: Duration::from_secs(30),
-            close_timeout: CLOSE_TIMEOUT,
+            close_timeout: Duration::from_secs(5),
             delivery_timeout: Some(Duration::from_secs(10 * 60)),
-            write_timeout: WRITE_TIMEOUT,
+            write_timeout: Duration::from_secs(10 * 60),
             max_output_bytes: 16 << 20,
-            is_close_timeout_set: false,
-            is_write_timeout_set: false,
+            normal_close_timeout: None,
         }
     }
 }
@@ -258,10 +245,10 @@ impl Default for WebSocketOptions {
 /// In a program that only sends, the next `send` waits up to 5 s more for an overdue answer, and then fails.
 ///
 /// On Linux, the default timeout does not hold up a client whose network is gone. The client ends the connection once
-/// output has waited for 30 s, the server's TCP window is open, and the server's system has acknowledged nothing for
-/// 75 s. It reports that end as if the timeout had expired. This does not apply with another `timeout`, over HTTP/2, on
-/// a stream that you have opened, or while a write timeout or close timeout runs that you have set. Behind a proxy, it
-/// covers only the way to the proxy.
+/// output has waited for 30 s, the server's TCP window is open, and the server's system has acknowledged nothing for 75
+/// s. It reports that end as if the timeout had expired. This does not apply with another `timeout`, over HTTP/2, on a
+/// stream that you have opened, or during a close with a [normal close
+/// timeout](WebSocketOptions::with_normal_close_timeout). Behind a proxy, it covers only the way to the proxy.
 ///
 /// Any input counts as an answer. [`WebSocket::rtt`](crate::WebSocket::rtt) returns the round-trip time of the latest
 /// Ping.

@@ -48,11 +48,11 @@ impl ClientSocketOptions {
         let mut connect = self.connect.clone();
         // Turn off the WebSocket's limit on output. The driver applies its own limit, because only the driver knows
         // which messages are pushes.
-        connect.socket.max_output_bytes = usize::MAX;
+        connect.socket = connect.socket.with_max_output_bytes(usize::MAX);
         // Heartbeats end with the Close frame. So apply the close timeout to every close, or nothing would notice a
         // dead server during `disconnect`.
         let close_timeout = connect.socket.close_timeout;
-        connect.socket = connect.socket.with_close_timeout(close_timeout);
+        connect.socket = connect.socket.with_normal_close_timeout(close_timeout);
         NetworkOptions { connect, dialer: self.dialer.clone(), dialer_timeout: self.function_timeout() }
     }
 }

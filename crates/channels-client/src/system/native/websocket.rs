@@ -36,11 +36,7 @@ impl WebSocket {
     }
 
     pub(crate) async fn ready(&mut self) -> bool {
-        let is_open = self.0.ready().await;
-        // Any input restarts the application's write timeout, because a server that sends is alive. A server with a
-        // busy channel may read so slowly that the TCP socket accepts no output for minutes.
-        self.0.restart_write_timeout();
-        is_open
+        self.0.ready().await
     }
 
     pub(crate) fn waiting_bytes(&self) -> usize {

@@ -25,14 +25,14 @@ use wingbeat_base::link::DeliveryProgress;
 use super::link_checks::LinkChecks;
 use super::phase::{CloseKind, Closing, Phase, Timeout};
 use super::unconfirmed::UnconfirmedMessages;
-use crate::websocket::options::{PingOptions, WRITE_TIMEOUT, WebSocketOptions};
+use crate::websocket::options::{PingOptions, WebSocketOptions};
 use crate::websocket::timer::Instant;
 
 /// The start of the payload of automatic Pings; a counter follows.
 const PING_PREFIX: [u8; 2] = *b"ka";
 const PAYLOAD_BYTES: usize = PING_PREFIX.len() + 4;
 
-/// The default write timeout during a close that is not orderly. Blocked output also gets this long if the Pings have a
+/// The longest write timeout during a close that is not orderly. Blocked output also gets this long if the Pings have a
 /// shorter timeout, because TCP shows a reader's progress only in large steps.
 const SHORT_WRITE_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -84,11 +84,12 @@ pub(crate) enum InputUse {
 struct TimeLimits {
     /// By default, an interval of 30 s and a timeout of 270 s.
     keep_alive: Option<PingOptions>,
-    /// The write timeout, if the application has chosen it. Otherwise [`WRITE_TIMEOUT`] applies, which is 600 s.
-    own_write_timeout: Option<Duration>,
+    /// By default 600 s.
+    write_timeout: Duration,
     /// By default 5 s.
     close_timeout: Duration,
-    has_own_close_timeout: bool,
+    /// Replaces the limit of `keep_alive` during an orderly close. By default `None`.
+    normal_close_timeout: Option<Duration>,
     /// By default 600 s.
     delivery_timeout: Duration,
 }
@@ -136,11 +137,9 @@ impl Deadlines {
         Some(self.link_deadline(phase).map_or(deadline, |check| deadline.or_earlier(check)))
     }
 
-    /// The next check of the link. The client makes none while one of the application's own timeouts runs.
+    /// The next check of the link. The client makes none during a close for which `keep_alive` sets no limit.
     pub(crate) fn link_deadline(&self, phase: &Phase) -> Option<Deadline> {
-        let has_own_write_timeout = self.is_blocked() && self.limits.own_write_timeout.is_some();
-        let has_own_close_timeout = !phase.is_open() && self.limits.has_own_close_timeout;
-        if has_own_write_timeout || has_own_close_timeout || phase.has_ended() {
+        if phase.has_ended() || (!phase.is_open() && self.limits.normal_close_timeout.is_some()) {
             return None;
         }
         Some(Deadline { at: self.link.as_ref()?.next_at, due: Due::LinkCheck })
@@ -179,19 +178,17 @@ impl Deadlines {
     /// The deadline for output that has been blocked `since` that time. `close` is `None` while the connection is open.
     fn write_deadline(&self, since: Instant, close: Option<CloseKind>) -> Deadline {
         let stalled = |limit| Deadline::timeout(since, limit, Timeout::Stalled);
-        if let Some(limit) = self.limits.own_write_timeout {
-            return stalled(limit);
-        }
-        let (silence, timeout) = match close {
-            Some(CloseKind::Dismissal | CloseKind::Failure) => return stalled(SHORT_WRITE_TIMEOUT),
-            Some(CloseKind::Orderly) if self.limits.has_own_close_timeout => {
-                (Some(self.limits.close_timeout), Timeout::Close)
+        let write_timeout = self.limits.write_timeout;
+        let (silence, timeout) = match (close, self.limits.normal_close_timeout) {
+            (Some(CloseKind::Dismissal | CloseKind::Failure), _) => {
+                return stalled(write_timeout.min(SHORT_WRITE_TIMEOUT));
             }
-            Some(CloseKind::Orderly) | None => (self.longest_silence(), Timeout::SilentAndStalled),
+            (Some(CloseKind::Orderly), Some(limit)) => (Some(limit), Timeout::NormalClose),
+            (Some(CloseKind::Orderly) | None, _) => (self.longest_silence(), Timeout::SilentAndStalled),
         };
-        let Some(silence) = silence else { return stalled(WRITE_TIMEOUT) };
+        let Some(silence) = silence else { return stalled(write_timeout) };
         let dead = Deadline::timeout(since.max(self.last_activity), silence.max(SHORT_WRITE_TIMEOUT), timeout);
-        stalled(WRITE_TIMEOUT).or_earlier(dead)
+        stalled(write_timeout).or_earlier(dead)
     }
 
     /// The deadline of a closing handshake whose output is written.
@@ -199,10 +196,12 @@ impl Deadlines {
         // Until the server answers, it may still be reading from the kernel's buffers. If the client dropped the socket
         // now, the server's next message would reset the connection and destroy what is left in them.
         let is_delivering = closing.kind == CloseKind::Orderly && closing.expects_input();
-        let (limit, timeout) = if is_delivering && !self.limits.has_own_close_timeout {
-            (self.longest_silence()?.max(self.limits.close_timeout), Timeout::Silent)
-        } else {
+        let (limit, timeout) = if !is_delivering {
             (self.limits.close_timeout, Timeout::Close)
+        } else if let Some(limit) = self.limits.normal_close_timeout {
+            (limit, Timeout::NormalClose)
+        } else {
+            (self.longest_silence()?.max(self.limits.close_timeout), Timeout::Silent)
         };
         Some(Deadline::timeout(closing.last_progress, self.silence_limit(limit), timeout))
     }
@@ -247,9 +246,9 @@ impl Deadlines {
         Self {
             limits: TimeLimits {
                 keep_alive: options.keep_alive,
-                own_write_timeout: options.own_write_timeout(),
+                write_timeout: options.write_timeout,
                 close_timeout: options.close_timeout,
-                has_own_close_timeout: options.has_own_close_timeout(),
+                normal_close_timeout: options.normal_close_timeout,
                 delivery_timeout: options.delivery_timeout.unwrap_or(Duration::MAX),
             },
             last_activity: now,
@@ -324,8 +323,7 @@ impl Deadlines {
         {
             self.handle_activity(now);
             // The time has a limit, because a long one may mean that this process was paused.
-            let limit = self.limits.own_write_timeout.unwrap_or(SHORT_WRITE_TIMEOUT);
-            self.writes.longest_block = self.writes.longest_block.max((now - since).min(limit));
+            self.writes.longest_block = self.writes.longest_block.max((now - since).min(SHORT_WRITE_TIMEOUT));
         }
         phase.handle_progress(now);
     }
@@ -356,16 +354,6 @@ impl Deadlines {
     pub(crate) fn forget_flush(&mut self, phase: &Phase) {
         if phase.is_open() {
             self.writes.block.take_if(|block| block.is_flushing);
-        }
-    }
-
-    /// Restarts a write timeout that the application has chosen, unless the connection is closing.
-    pub(crate) fn restart_write_timeout(&mut self, phase: &Phase, now: Instant) {
-        if phase.is_open()
-            && self.limits.own_write_timeout.is_some()
-            && let Some(block) = &mut self.writes.block
-        {
-            block.since = now;
         }
     }
 

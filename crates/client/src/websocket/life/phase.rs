@@ -84,6 +84,8 @@ pub(crate) enum Timeout {
     Stalled,
     /// The closing handshake makes no progress.
     Close,
+    /// An orderly close makes no progress, although the server may still have messages to read.
+    NormalClose,
     /// The closing handshake took too long.
     Delivery,
 }
@@ -320,6 +322,7 @@ impl Ending {
             Self::Timeout(Timeout::SilentAndStalled) => (EndCause::Stalled, Some("keep_alive")),
             Self::Timeout(Timeout::Stalled) => (EndCause::Stalled, Some("write_timeout")),
             Self::Timeout(Timeout::Close) => (lost, Some("close_timeout")),
+            Self::Timeout(Timeout::NormalClose) => (lost, Some("normal_close_timeout")),
             Self::Timeout(Timeout::Delivery) => (lost, Some("delivery_timeout")),
         };
         WebSocketEnd { timeout, ..WebSocketEnd::new(cause, None, CloseCode::ABNORMAL) }

@@ -56,6 +56,7 @@ const BROKEN: EndCause = EndCause::Protocol(ProtocolError::Masked);
 const KEEP_ALIVE: Option<&str> = Some("keep_alive");
 const WRITE: Option<&str> = Some("write_timeout");
 const CLOSE: Option<&str> = Some("close_timeout");
+const NORMAL_CLOSE: Option<&str> = Some("normal_close_timeout");
 const DELIVERY: Option<&str> = Some("delivery_timeout");
 
 #[rustfmt::skip]
@@ -208,10 +209,18 @@ const TABLE: &[(&[Event], &[Row])] = &[
 ];
 
 #[test]
-fn each_event_in_each_phase_has_its_result() {
+fn each_event_in_each_phase_has_its_result_whether_the_timeouts_are_set_or_defaulted() {
+    let defaulted = WebSocketOptions::default();
+    let set = WebSocketOptions::default()
+        .with_keep_alive(defaulted.keep_alive)
+        .with_close_timeout(defaulted.close_timeout)
+        .with_normal_close_timeout(None)
+        .with_write_timeout(defaulted.write_timeout)
+        .with_delivery_timeout(defaulted.delivery_timeout);
     for (phase, rows) in TABLE {
         for (event, expected) in *rows {
-            assert_eq!(run(&WebSocketOptions::default(), phase, *event), *expected, "{event:?} after {phase:?}");
+            assert_eq!(run(&defaulted, phase, *event), *expected, "{event:?} after {phase:?}");
+            assert_eq!(run(&set, phase, *event), *expected, "with setters: {event:?} after {phase:?}");
         }
     }
 }
@@ -240,11 +249,13 @@ fn a_feed_prolongs_a_close_only_for_a_receiver_or_for_unconfirmed_messages() {
 }
 
 #[test]
-fn a_timeout_that_was_set_keeps_its_time() {
+fn each_timeout_limits_its_own_wait() {
     let pings = WebSocketOptions::default().with_keep_alive(Some(PingOptions::new(10 * SECOND, 190 * SECOND)));
     let no_pings = WebSocketOptions::default().with_keep_alive(None);
-    let write = WebSocketOptions::default().with_write_timeout(400 * SECOND);
-    let close = WebSocketOptions::default().with_close_timeout(100 * SECOND);
+    let short_write = WebSocketOptions::default().with_write_timeout(10 * SECOND);
+    let long_write = no_pings.clone().with_write_timeout(400 * SECOND);
+    let close = no_pings.clone().with_close_timeout(50 * SECOND);
+    let normal_close = WebSocketOptions::default().with_normal_close_timeout(100 * SECOND);
     for (options, phase, expected) in [
         (&pings, &[][..], Some((200, Silent, 1006, KEEP_ALIVE))),
         (&pings, &[Block], Some((200, Stalled, 1006, KEEP_ALIVE))),
@@ -252,10 +263,16 @@ fn a_timeout_that_was_set_keeps_its_time() {
         (&no_pings, &[], None),
         (&no_pings, &[Block], Some((600, Stalled, 1006, WRITE))),
         (&no_pings, &[Close(1000)], Some((600, Local, 1006, DELIVERY))),
-        (&write, &[Block], Some((400, Stalled, 1006, WRITE))),
-        (&write, &[Block, Close(1001)], Some((400, Local, 1006, WRITE))),
-        (&close, &[Close(1000)], Some((100, Local, 1006, CLOSE))),
-        (&close, &[Block, Close(1000)], Some((100, Local, 1006, CLOSE))),
+        (&short_write, &[Block], Some((10, Stalled, 1006, WRITE))),
+        (&short_write, &[Block, Close(1000)], Some((10, Local, 1006, WRITE))),
+        (&short_write, &[Block, Close(1001)], Some((10, Local, 1006, WRITE))),
+        (&long_write, &[Block], Some((400, Stalled, 1006, WRITE))),
+        (&long_write, &[Block, Close(1001)], Some((15, Local, 1006, WRITE))),
+        (&close, &[Close(1001)], Some((50, Local, 1006, CLOSE))),
+        (&close, &[Close(1000)], Some((600, Local, 1006, DELIVERY))),
+        (&normal_close, &[Close(1000)], Some((100, Local, 1006, NORMAL_CLOSE))),
+        (&normal_close, &[Block, Close(1000)], Some((100, Local, 1006, NORMAL_CLOSE))),
+        (&normal_close, &[Close(1001)], Some((5, Local, 1006, CLOSE))),
     ] {
         for event in [Nothing, LoseLink] {
             assert_eq!(run(options, phase, event), expected, "{event:?} after {phase:?}");
