@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use wingbeat_channels_client::{
     Channel, ClientSocketOptions, CloseCode, ConnectOptions, Delays, FallbackMemory, Payload, Presence, PushError,
-    RawEvent, Socket, Transport,
+    RawEvent, Socket, Transport, V1Json,
 };
 use wingbeat_conformance::reference_app;
 use wingbeat_testkit::{Fault, FaultyProxy, ask_to_end, hold_clock};
@@ -48,9 +48,9 @@ fn ways() -> [(&'static str, ClientSocketOptions); 4] {
     let long_poll = || ClientSocketOptions::default().with_transport(Transport::LongPoll);
     [
         ("WebSocket", websocket()),
-        ("WebSocket, version 1", websocket().with_version_1()),
+        ("WebSocket, version 1", websocket().with_serializer("1.0.0", V1Json)),
         ("long poll", long_poll()),
-        ("long poll, version 1", long_poll().with_version_1()),
+        ("long poll, version 1", long_poll().with_serializer("1.0.0", V1Json)),
     ]
 }
 

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::json;
 use tokio::sync::mpsc;
 use wingbeat_channels_client::{
-    ClientSocketOptions, Delays, EventError, HistoryOptions, HistoryState, Socket, Transport,
+    ClientSocketOptions, Delays, EventError, HistoryOptions, HistoryState, Socket, Transport, V1Json,
 };
 use wingbeat_conformance::reference_app;
 use wingbeat_testkit::{Fault, FaultyProxy};
@@ -46,7 +46,7 @@ async fn each_message_comes_once_and_in_order_however_often_it_is_cut_off() {
     let options = || ClientSocketOptions::default().with_heartbeat(Duration::from_millis(30), Duration::from_secs(5));
     for (way, options, within) in [
         ("version 2", options(), 4_000),
-        ("version 1", options().with_version_1(), 4_000),
+        ("version 1", options().with_serializer("1.0.0", V1Json), 4_000),
         // A response must arrive completely, so more bytes may pass.
         ("long poll", options().with_transport(Transport::LongPoll), 100_000),
     ] {

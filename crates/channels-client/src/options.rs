@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use wingbeat_phoenix::{ClientSerializer, V1Json, V2Json};
+use wingbeat_phoenix::{ClientSerializer, V2Json};
 
 use crate::delays::Delays;
 use crate::error::BoxError;
@@ -217,14 +217,9 @@ impl ClientSocketOptions {
         Self { auth_token: Some(ParamSource::function(token)), ..self }
     }
 
-    /// Uses version 1 of the protocol, for servers that do not support version 2. It has no binary payloads.
-    #[must_use]
-    pub fn with_version_1(self) -> Self {
-        self.with_serializer("1.0.0", V1Json)
-    }
-
     /// Uses another serializer, such as [`Msgpack`](wingbeat_phoenix::Msgpack). The server must support it as version
-    /// `vsn`.
+    /// `vsn`. For a server without version 2 of the protocol, pass `"1.0.0"` and [`V1Json`](wingbeat_phoenix::V1Json),
+    /// which has no binary payloads.
     #[must_use]
     pub fn with_serializer(self, vsn: impl Into<String>, serializer: impl ClientSerializer) -> Self {
         Self { vsn: vsn.into(), serializer: Arc::new(serializer), ..self }

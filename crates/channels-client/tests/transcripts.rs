@@ -107,7 +107,7 @@ impl Replay {
     async fn start(vsn: &str) -> Self {
         let (mut server, options) = Server::start();
         let is_first = vsn.starts_with('1');
-        let socket = connect(if is_first { options.with_version_1() } else { options });
+        let socket = connect(if is_first { options.with_serializer("1.0.0", V1Json) } else { options });
         let client = server.accept().await;
         socket.opened().await;
         Self {

@@ -261,8 +261,8 @@ async fn cl_wx9_the_first_attempts_may_be_retried_too() {
         }
         Peer::accept_on(&listener).await
     };
-    let (_peer, started) = tokio::join!(server, start(client, url, at_once().with_retries_first(true)));
-    started.unwrap();
+    let _handle = spawn(client, url, at_once());
+    let _peer = server.await;
     assert!(matches!(callbacks.recv().await, Some(Callback::Disconnect(1, _))));
     assert!(matches!(callbacks.recv().await, Some(Callback::Disconnect(2, _))));
     assert_eq!(callbacks.recv().await, Some(Callback::Connect(101)));

@@ -36,8 +36,7 @@
 //! | WebSockex | here |
 //! |---|---|
 //! | `start_link/4`, `start/4` | [`start`], with [`Handle::linked`] or without |
-//! | `async: true` | [`spawn`] |
-//! | `handle_initial_conn_failure: true` | [`Options::retries_first`] |
+//! | `async: true`, `handle_initial_conn_failure: true` | [`spawn`] |
 //! | `handle_frame/2` | `handle_message`, `handle_ping`, `handle_pong` |
 //! | `handle_cast/2`, `handle_info/2` | `handle_info`, which gets what [`Handle::info`] sends |
 //! | `{:reply, frame, state}` | [`ClientContext::send`], in every callback |
@@ -139,29 +138,17 @@ pub trait Client: Send + 'static {
 /// The client runs until it ends by itself or is [closed](Handle::close), even without a handle. Use [`Handle::linked`]
 /// for a guard that stops the client when it is dropped. Cancel-safe: dropping the future stops the client.
 ///
-/// # Errors
-/// The client ended before that: it stopped, or the first attempt or its login failed and [`Options::retries_first`] is
-/// off. The [`End`] has the reason.
+/// # Errors The client ended before that: it stopped, or the first attempt or its login failed. The [`End`] has the
+/// reason. To keep retrying instead, use [`spawn`].
 ///
 /// # Panics
 /// Panics outside of a tokio runtime.
 pub async fn start<C: Client>(client: C, target: impl Into<Target>, options: Options) -> Result<Handle<C::Info>, End> {
-    let (handle, connected) = driver::spawn(client, target.into(), options, options.retries_first);
+    let (handle, connected) = driver::spawn(client, target.into(), options, false);
     let linked = handle.linked();
     let is_connected = connected.await.is_ok();
     linked.unlink();
     if is_connected { Ok(handle) } else { Err(handle.ended().await) }
-}
-
-/// The same as [`start`] with the default options.
-///
-/// # Errors
-/// The same as [`start`].
-///
-/// # Panics
-/// Panics outside of a tokio runtime.
-pub async fn connect<C: Client>(client: C, url: &str) -> Result<Handle<C::Info>, End> {
-    start(client, url, Options::default()).await
 }
 
 /// Starts a client without waiting for the connection. If the first attempt fails, it calls

@@ -52,9 +52,6 @@ pub struct Options {
     /// The delays before reconnects that [`Disconnected::advice`](super::Disconnected::advice) uses. Default:
     /// [`Backoff::DEFAULT`].
     pub backoff: Backoff,
-    /// Whether [`start`](super::start) retries when the first attempt fails, as
-    /// [`handle_disconnect`](super::Client::handle_disconnect) decides. Default: no, `start` returns the error.
-    pub retries_first: bool,
     /// The largest number of [infos](super::Handle::info) that may wait for the client, for example until it is
     /// connected and logged in. Further calls fail with [`ClientSendError::Full`](crate::ClientSendError::Full).
     /// Default: 1,024.
@@ -69,12 +66,6 @@ impl Options {
     #[must_use]
     pub const fn with_backoff(self, backoff: Backoff) -> Self {
         Self { backoff, ..self }
-    }
-
-    /// Sets whether [`start`](super::start) retries when the first attempt fails.
-    #[must_use]
-    pub const fn with_retries_first(self, retries_first: bool) -> Self {
-        Self { retries_first, ..self }
     }
 
     /// Sets the largest number of infos that may wait.
@@ -92,6 +83,6 @@ impl Options {
 
 impl Default for Options {
     fn default() -> Self {
-        Self { backoff: Backoff::DEFAULT, retries_first: false, max_waiting_infos: 1024, outage_log: true }
+        Self { backoff: Backoff::DEFAULT, max_waiting_infos: 1024, outage_log: true }
     }
 }

@@ -5,7 +5,7 @@
 //!
 //! | Gun | here |
 //! |---|---|
-//! | `gun:open/3`, `open_unix/2` | `Connection::open`, `open_unix`; the scheme chooses TLS, not the port |
+//! | `gun:open/3`, `open_unix/2` | `Connection::open`, `DialOptions::with_unix_socket`; the scheme chooses TLS, not the port |
 //! | `gun_up`, `gun_down`, `await_up` | `Event::Up`, `Event::Down`; requests wait for the connection |
 //! | the owner, `set_owner` | anybody with a handle; clone or move it |
 //! | `gun:get/2`, `request/5`, `data/4` | `request`, `request_in_pieces`, `Exchange::send` |
@@ -42,7 +42,6 @@ mod upgrade;
 mod upload;
 
 use std::fmt;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -108,26 +107,6 @@ pub struct Connection {
     _owner: Arc<CloseOnDrop>,
 }
 
-/// Opens a connection to the server at `url` with the default options. Use [`Connection::open`] to set options or to
-/// receive events.
-///
-/// ```no_run
-/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-/// let connection = wingbeat_client::connection::connect("https://example.org")?;
-/// println!("{}", connection.get("/motd").await?.status());
-/// # Ok(())
-/// # }
-/// ```
-///
-/// # Errors
-/// The same as [`Connection::open`].
-///
-/// # Panics
-/// Panics outside of a tokio runtime.
-pub fn connect(url: &str) -> Result<Connection, InvalidOrigin> {
-    Ok(Connection::open(url, ConnectionOptions::default())?.0)
-}
-
 /// Closes the connection when the last handle is dropped.
 struct CloseOnDrop(Arc<ConnectionInner>);
 
@@ -152,15 +131,6 @@ impl Connection {
         let (events, receiver) = broadcast::channel(MAX_EVENTS);
         tokio::spawn(ConnectionDriver::new(inner.clone(), events).run());
         Ok((Self { _owner: Arc::new(CloseOnDrop(inner.clone())), inner }, Events(receiver)))
-    }
-
-    /// Opens a connection to the Unix socket at `path`, without TLS. Requests have the host `localhost`.
-    ///
-    /// # Panics
-    /// Panics outside of a tokio runtime.
-    pub fn open_unix(path: impl Into<PathBuf>, options: ConnectionOptions) -> (Self, Events) {
-        let dial = options.dial.clone().with_unix_socket(path);
-        Self::open("http://localhost", options.with_dial(dial)).expect("it names a server")
     }
 
     /// Sends a request with its complete body when the connection is open. Returns an [`Exchange`], which receives the
@@ -221,10 +191,11 @@ impl Connection {
     /// Cancel-safe: dropping the future cancels the request.
     ///
     /// ```no_run
-    /// use wingbeat_client::{Message, WebSocketOptions, connection};
+    /// use wingbeat_client::connection::{Connection, ConnectionOptions};
+    /// use wingbeat_client::{Message, WebSocketOptions};
     ///
     /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-    /// let connection = connection::connect("https://example.org")?;
+    /// let (connection, _events) = Connection::open("https://example.org", ConnectionOptions::default())?;
     /// let mut socket = connection.websocket("/chat", &WebSocketOptions::default()).await?;
     /// socket.send(Message::Text("hello")).await?;
     /// # Ok(())

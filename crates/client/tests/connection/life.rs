@@ -50,7 +50,9 @@ async fn cl_gn1_a_unix_socket_is_called_localhost() {
     let folder = wingbeat_testkit::Folder::new("client");
     let path = folder.join("a.sock");
     let listener = tokio::net::UnixListener::bind(&path).unwrap();
-    let (connection, _events) = Connection::open_unix(&path, ConnectionOptions::default());
+    let options =
+        ConnectionOptions::default().with_dial(wingbeat_client::DialOptions::default().with_unix_socket(&path));
+    let (connection, _events) = Connection::open("http://localhost", options).unwrap();
     let server = async {
         let (mut stream, _) = listener.accept().await.unwrap();
         let (request, _) = crate::support::read_request(&mut stream).await;
