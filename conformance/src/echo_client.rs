@@ -22,8 +22,6 @@ fn options() -> ConnectOptions {
     let mut options = ConnectOptions::default().with_limits(LIMITS).with_deflate(DEFLATE).with_keep_alive(None);
     let socket: &mut WebSocketOptions = &mut options.socket;
     (socket.handshake_timeout, socket.write_timeout) = (TIMEOUT, TIMEOUT);
-    // The two echo clients are tested at the same time, so one's handshake must not wait for the other's.
-    options.dial.takes_turns = false;
     // Accepts any certificate, because the test suite on this machine creates its own.
     options.with_tls(TlsOptions::system().danger_accept_any_certificate())
 }

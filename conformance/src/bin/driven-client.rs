@@ -51,7 +51,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
         TransportName::LongPoll => Transport::LongPoll,
     };
     let mut options = ClientSocketOptions::default().with_transport(transport);
-    options.max_buffered_bytes = max_buffered_bytes.unwrap_or(options.max_buffered_bytes);
+    if let Some(bytes) = max_buffered_bytes {
+        // The number of pushes stays at its default.
+        options = options.with_max_buffered(100, bytes);
+    }
     let socket = Socket::connect(&url, options)?;
     socket.on_message(|message| {
         if let Some(name) = message.event.strip_prefix("mark-") {

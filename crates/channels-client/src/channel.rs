@@ -140,7 +140,7 @@ impl Channel {
     }
 
     /// The same as [`join`](Self::join), with a timeout for this join and all rejoins. Default:
-    /// [`ClientSocketOptions::timeout`](crate::ClientSocketOptions::timeout).
+    /// [`ClientSocketOptions::with_timeout`](crate::ClientSocketOptions::with_timeout).
     pub fn join_within(&self, timeout: Duration) -> Push {
         self.join_with(Some(timeout))
     }
@@ -154,7 +154,7 @@ impl Channel {
     /// Sends an event to the channel. Await the result to get the server's reply, or drop it if you need none.
     /// `payload` is any type that serde can convert to JSON, or a [`Payload`] of bytes.
     ///
-    /// Until the channel is joined, up to [`max_buffered_pushes`](crate::ClientSocketOptions::max_buffered_pushes)
+    /// Until the channel is joined, up to [100](crate::ClientSocketOptions::with_max_buffered)
     /// pushes wait; further ones fail with [`PushError::BufferFull`].
     ///
     /// ```no_run
@@ -185,7 +185,7 @@ impl Channel {
     }
 
     /// The same as [`push`](Self::push), with a timeout for this push. The time starts now, also if the push must wait
-    /// for the join. Default: [`ClientSocketOptions::timeout`](crate::ClientSocketOptions::timeout).
+    /// for the join. Default: [`ClientSocketOptions::with_timeout`](crate::ClientSocketOptions::with_timeout).
     pub fn push_within(&self, event: &str, payload: impl IntoPayload, timeout: Duration) -> Push {
         let payload = match payload.into_payload() {
             Ok(payload) => payload,

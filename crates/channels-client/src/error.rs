@@ -45,8 +45,8 @@ pub enum PushError {
     #[error("the connection or the channel was lost before an answer came")]
     Lost,
     /// The message was not sent, because a buffer is full:
-    /// [`max_buffered_pushes`](crate::ClientSocketOptions::max_buffered_pushes) pushes wait for the join, or
-    /// [`max_buffered_bytes`](crate::ClientSocketOptions::max_buffered_bytes) wait to be written. In the second case,
+    /// [100](crate::ClientSocketOptions::with_max_buffered) pushes wait for the join, or
+    /// [16 MiB](crate::ClientSocketOptions::with_max_buffered) wait to be written. In the second case,
     /// the later pushes of the channel fail, too, until the earlier ones have ended.
     #[error("the send buffer is full")]
     BufferFull,

@@ -82,8 +82,8 @@ impl<T: FromEvent> Events<T> {
     }
 
     /// Returns the position in the topic's history after the last event that you received, for
-    /// [`HistoryOptions::since`](crate::HistoryOptions::since). Store it together with the results of the events, to
-    /// continue there after a restart. `None` if the channel has no history.
+    /// [`HistoryOptions::with_since`](crate::HistoryOptions::with_since). Store it together with the results of the
+    /// events, to continue there after a restart. `None` if the channel has no history.
     #[must_use]
     pub fn position(&self) -> Option<String> {
         self.queue.position()

@@ -15,21 +15,19 @@ pub(crate) const NO_POSITION: &str = "none";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HistoryOptions {
-    /// How many of the latest messages to receive after the first join, and after a gap. Default: none.
-    pub last: Option<u32>,
-    /// The position at which to continue, from [`Events::position`](crate::Events::position) of an earlier run. After
-    /// the first join the channel receives what it missed since. Default: only new messages.
-    pub since: Option<String>,
+    pub(crate) last: Option<u32>,
+    pub(crate) since: Option<String>,
 }
 
 impl HistoryOptions {
-    /// Sets how many of the latest messages to receive after the first join, and after a gap.
+    /// Sets how many of the latest messages to receive after the first join, and after a gap. Default: none.
     #[must_use]
     pub fn with_last(self, last: u32) -> Self {
         Self { last: Some(last), ..self }
     }
 
-    /// Sets the position at which to continue after a restart.
+    /// Sets the position at which to continue, from [`Events::position`](crate::Events::position) of an earlier run.
+    /// After the first join the channel receives what it missed since. Default: only new messages.
     #[must_use]
     pub fn with_since(self, position: impl Into<String>) -> Self {
         Self { since: Some(position.into()), ..self }
@@ -43,7 +41,7 @@ impl HistoryOptions {
 pub enum HistoryState {
     /// The channel joined for the first time, without a position.
     New {
-        /// The number of [latest messages](HistoryOptions::last), 0 if you requested none.
+        /// The number of [latest messages](HistoryOptions::with_last), 0 if you requested none.
         missed: u64,
     },
     /// The channel receives all messages that it missed.
@@ -53,7 +51,7 @@ pub enum HistoryState {
     },
     /// The channel missed more messages than the server keeps. The application must load its state again.
     Gap {
-        /// The number of [latest messages](HistoryOptions::last), 0 if you requested none.
+        /// The number of [latest messages](HistoryOptions::with_last), 0 if you requested none.
         missed: u64,
     },
     /// The server keeps no history of this topic. The channel reports this state right after `New` for its first join,

@@ -36,55 +36,19 @@ pub struct ClientSocketOptions {
     /// detect a dead server. Its `close_timeout` also serves as the normal close timeout. Absent in a browser.
     #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
     pub connect: wingbeat_client::ConnectOptions,
-    /// How long the server may take to reply to a push, a join or a leave. Default: 10 s.
-    ///
-    /// Your functions that provide the params, the auth token or the byte stream (`with_dialer`) may each take 20 s, or
-    /// this timeout if it is longer.
-    pub timeout: Duration,
-    /// The time from the reply to a heartbeat until the next heartbeat. Default: 30 s.
-    pub heartbeat_interval: Duration,
-    /// How long the server may take to reply to a heartbeat. After this the client closes the connection and
-    /// reconnects, unless the server has meanwhile sent anything, or has read some of the output that waited before the
-    /// heartbeat. Default: 30 s.
-    ///
-    /// When a message times out, or a page is online or visible again, the client sends an extra heartbeat. It waits a
-    /// tenth of this time for any input, at least 3 s, and longer if it has just sent much data.
-    pub heartbeat_timeout: Duration,
-    /// The delays before reconnecting. Default: [`Delays::reconnect`]. After a refusal with `Retry-After`, the client
-    /// first waits for that time (at most an hour), plus up to 50 %.
-    pub reconnect: Delays,
-    /// Whether to reconnect after the server closes the connection with code 1000. Default: true, like phoenix.js since
-    /// 1.8.16, because proxies and load balancers also send this code. If false, the socket stays disconnected until
-    /// you call [`reconnect`](crate::Socket::reconnect).
-    pub reconnects_after_normal_close: bool,
-    /// The delays before rejoining a channel. Default: [`Delays::rejoin`]. After a refusal with `retry_after_ms`, the
-    /// client first waits for that time (at most an hour), plus up to 50 %.
-    pub rejoin: Delays,
-    /// How many pushes per channel may wait for the channel to be joined. Further pushes fail with
-    /// [`BufferFull`](crate::PushError::BufferFull). Default: 100.
-    pub max_buffered_pushes: usize,
-    /// How many bytes may wait to be written. Default: 16 MiB. A single message may be larger. Beyond the limit,
-    /// pushes fail with [`BufferFull`](crate::PushError::BufferFull). Joins, leaves, renewals and heartbeats are still
-    /// sent. The [handlers of questions](crate::Channel::answer) pause while more than half of the limit is used.
-    ///
-    /// After such a failure, the channel refuses further pushes until its earlier ones have a reply or have timed out.
-    /// Then it joins again. Otherwise the server's channel would get later pushes without the failed one.
-    pub max_buffered_bytes: usize,
-    /// The transport. Default: WebSocket.
-    pub transport: Transport,
-    /// Switches to long poll if the WebSocket does not open within this time, or does not answer within the same time
-    /// after that. Default: `None`, no fallback.
-    pub long_poll_fallback: Option<Duration>,
-    /// Tells other sockets that long poll was necessary. Default: not shared, so each socket first tries a WebSocket.
-    pub fallback_memory: FallbackMemory,
-    /// How long a long-poll request may wait for its response, and then for each further part of it. Servers hold a
-    /// request for 10 s if they have no messages. Default: 20 s. A request with messages may wait 1 s longer for each
-    /// 2,000 bytes, up to 5 min, so that large messages cross a slow link.
-    pub long_poll_timeout: Duration,
-    /// Whether channels receive the messages that they have missed, in topics of which the server keeps a history.
-    /// Default: true, which adds `phx_history=1` to the URL. If false, only channels
-    /// [with history](crate::Channel::with_history) do.
-    pub catches_up: bool,
+    pub(crate) timeout: Duration,
+    pub(crate) heartbeat_interval: Duration,
+    pub(crate) heartbeat_timeout: Duration,
+    pub(crate) reconnect: Delays,
+    pub(crate) reconnects_after_normal_close: bool,
+    pub(crate) rejoin: Delays,
+    pub(crate) max_buffered_pushes: usize,
+    pub(crate) max_buffered_bytes: usize,
+    pub(crate) transport: Transport,
+    pub(crate) long_poll_fallback: Option<Duration>,
+    pub(crate) fallback_memory: FallbackMemory,
+    pub(crate) long_poll_timeout: Duration,
+    pub(crate) catches_up: bool,
     pub(crate) params: ParamSource<Value>,
     pub(crate) auth_token: Option<ParamSource<String>>,
     pub(crate) vsn: String,
@@ -134,7 +98,11 @@ impl Default for ClientSocketOptions {
 }
 
 impl ClientSocketOptions {
-    /// Turns off [catching up](Self::catches_up), so that channels receive only new messages after a rejoin.
+    /// Turns off catching up, so that channels receive only new messages after a rejoin, unless they have
+    /// [`with_history`](crate::Channel::with_history).
+    ///
+    /// By default, channels receive the messages that they have missed, in topics for which the server keeps a history.
+    /// The client asks for this with `phx_history=1` in the URL.
     #[must_use]
     pub fn without_history(self) -> Self {
         Self { catches_up: false, ..self }
@@ -153,7 +121,7 @@ impl ClientSocketOptions {
     }
 
     /// The same as [`with_params`](Self::with_params), with a function that is called for each attempt to connect. If
-    /// it fails or [takes more than 20 s](Self::timeout), the attempt fails and the socket tries again. It is also
+    /// it fails or [takes more than 20 s](Self::with_timeout), the attempt fails and the socket tries again. It is also
     /// called when a Wingbeat server asks to renew a socket that expires.
     #[must_use]
     pub fn with_params_from<F, E>(self, params: impl Fn() -> F + MaybeSend + MaybeSync + 'static) -> Self
@@ -225,13 +193,20 @@ impl ClientSocketOptions {
         Self { vsn: vsn.into(), serializer: Arc::new(serializer), ..self }
     }
 
-    /// Sets how long the server may take to reply to a push, a join or a leave.
+    /// Sets how long the server may take to reply to a push, a join or a leave. Default: 10 s.
+    ///
+    /// Your functions that provide the params, the auth token or the byte stream (`with_dialer`) may each take 20 s, or
+    /// this timeout if it is longer.
     #[must_use]
     pub fn with_timeout(self, timeout: Duration) -> Self {
         Self { timeout, ..self }
     }
 
-    /// Sets the time between heartbeats and how long the server may take to reply to one.
+    /// Sets the time from the reply to a heartbeat until the next heartbeat, and how long the server may take to reply.
+    /// Default: 30 s each.
+    ///
+    /// After `timeout`, the client closes the connection and reconnects, unless the server has meanwhile sent anything,
+    /// or has read some of the output that waited before the heartbeat.
     ///
     /// The client also tests a doubtful connection with an extra heartbeat, and reconnects if nothing arrives in time.
     /// A test takes longer while the client's own output may still be on its way.
@@ -244,52 +219,63 @@ impl ClientSocketOptions {
     /// | a push, a join or a leave times out | `timeout` | no test |
     ///
     /// Outside of a browser, and with long poll, a join or a leave that times out starts the test of 3 s instead. The
-    /// JavaScript client follows the table, but begins the last test after half of the push's timeout.
+    /// JavaScript client follows the table, but begins the last test after half of the push's timeout. A test of 3 s
+    /// takes a tenth of `timeout` if that is longer.
     #[must_use]
     pub fn with_heartbeat(self, interval: Duration, timeout: Duration) -> Self {
         Self { heartbeat_interval: interval, heartbeat_timeout: timeout, ..self }
     }
 
-    /// Sets the delays before reconnecting.
+    /// Sets the delays before reconnecting. Default: [`Delays::reconnect`]. After a refusal with `Retry-After`, the
+    /// client first waits for that time (at most an hour), plus up to 50 %.
     #[must_use]
     pub fn with_reconnect(self, reconnect: Delays) -> Self {
         Self { reconnect, ..self }
     }
 
-    /// Sets whether to reconnect after the server closes the connection with code 1000.
+    /// Sets whether to reconnect after the server closes the connection with code 1000. Default: true, like phoenix.js
+    /// since 1.8.16, because proxies and load balancers also send this code. If false, the socket stays disconnected
+    /// until you call [`reconnect`](crate::Socket::reconnect).
     #[must_use]
     pub fn with_reconnects_after_normal_close(self, reconnects_after_normal_close: bool) -> Self {
         Self { reconnects_after_normal_close, ..self }
     }
 
-    /// Sets the delays before rejoining a channel.
+    /// Sets the delays before rejoining a channel. Default: [`Delays::rejoin`]. After a refusal with `retry_after_ms`,
+    /// the client first waits for that time (at most an hour), plus up to 50 %.
     #[must_use]
     pub fn with_rejoin(self, rejoin: Delays) -> Self {
         Self { rejoin, ..self }
     }
 
-    /// Sets how many pushes per channel may wait for the join, and how many bytes may wait to be written.
+    /// Sets how many pushes per channel may wait for the join, and how many bytes may wait to be written. Default: 100
+    /// pushes and 16 MiB. A single message may be larger.
     ///
-    /// Joins, leaves, renewals of a login and heartbeats are sent even if the buffer is full.
+    /// Beyond either limit, pushes fail with [`BufferFull`](crate::PushError::BufferFull). Joins, leaves, renewals and
+    /// heartbeats are still sent. The [handlers of questions](crate::Channel::answer) pause while more than half of
+    /// `bytes` is used.
+    ///
+    /// After a push has failed this way, the channel rejects further pushes until its earlier ones have a reply or have
+    /// timed out. Then it rejoins. Otherwise the server's channel would get later pushes without the failed one.
     #[must_use]
     pub fn with_max_buffered(self, pushes: usize, bytes: usize) -> Self {
         Self { max_buffered_pushes: pushes, max_buffered_bytes: bytes, ..self }
     }
 
-    /// Sets the transport.
+    /// Sets the transport. Default: WebSocket.
     #[must_use]
     pub fn with_transport(self, transport: Transport) -> Self {
         Self { transport, ..self }
     }
 
     /// Switches to long poll if the WebSocket does not open within `after`, or does not answer within `after` once it
-    /// is open.
+    /// is open. By default, there is no fallback.
     #[must_use]
     pub fn with_long_poll_fallback(self, after: Duration) -> Self {
         Self { long_poll_fallback: Some(after), ..self }
     }
 
-    /// Shares with other sockets whether long poll was necessary.
+    /// Shares with other sockets whether long poll was necessary. By default, each socket first tries a WebSocket.
     #[must_use]
     pub fn with_fallback_memory(self, fallback_memory: FallbackMemory) -> Self {
         Self { fallback_memory, ..self }
@@ -299,6 +285,14 @@ impl ClientSocketOptions {
     #[must_use]
     pub fn with_seed(self, seed: u64) -> Self {
         Self { seed: Some(seed), ..self }
+    }
+
+    /// Sets how long a long-poll request may wait for its response, and then for each further part of it. Servers hold
+    /// a request for 10 s if they have no messages. Default: 20 s. A request with messages may wait 1 s longer for each
+    /// 2,000 bytes, up to 5 min, so that large messages cross a slow link.
+    #[must_use]
+    pub fn with_long_poll_timeout(self, long_poll_timeout: Duration) -> Self {
+        Self { long_poll_timeout, ..self }
     }
 
     /// How long a function of the application may take in an attempt to connect.

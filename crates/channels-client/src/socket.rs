@@ -185,7 +185,7 @@ impl Socket {
     /// ```
     ///
     /// # Errors
-    /// [`PushError::Timeout`] after the socket's [`timeout`](ClientSocketOptions::timeout), and
+    /// [`PushError::Timeout`] after the socket's [`timeout`](ClientSocketOptions::with_timeout), and
     /// [`PushError::Disconnected`] if you disconnect meanwhile. The socket may then still be the former user's. After a
     /// timeout the client keeps trying, and you can wait again.
     ///

@@ -6,8 +6,8 @@ use wingbeat_base::backoff;
 
 /// Delays between attempts to connect: exponential, with jitter (RFC 6455 §7.2.3).
 ///
-/// The first delay is random between 0 and [`first`](Self::first), so that the clients of a restarted server do not all
-/// reconnect at once. The upper bound doubles with each attempt up to [`max`](Self::max), and each later delay is
+/// The first delay is random between 0 and `first`, so that the clients of a restarted server do not all
+/// reconnect at once. The upper bound doubles with each attempt up to `max`, and each later delay is
 /// random between half of its upper bound and the bound. The delays start again after a connection that lasted 5 s.
 ///
 /// ```
@@ -21,10 +21,8 @@ use wingbeat_base::backoff;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Backoff {
-    /// The upper bound of the first delay. Default: 500 ms.
-    pub first: Duration,
-    /// The upper bound of all delays. Default: 8 s.
-    pub max: Duration,
+    pub(crate) first: Duration,
+    pub(crate) max: Duration,
 }
 
 impl Backoff {

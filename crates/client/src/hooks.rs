@@ -3,11 +3,18 @@
 use http::Response;
 use wingbeat_websocket::hooks::redact;
 
+use crate::connection::Connection;
 use crate::error::location;
+pub use crate::uri::take_credentials;
 use crate::{DialOptions, Proxy};
 
 /// How much of a URL from a peer a log line shows.
 const SHOWN_CHARACTERS: usize = 200;
+
+/// Waits for the end of a running DNS lookup, so that the caller can start a timeout after it.
+pub async fn wait_for_lookup(connection: &Connection) {
+    connection.wait_for_lookup().await;
+}
 
 /// The target of a redirect, without a password and the values of its query.
 #[must_use]

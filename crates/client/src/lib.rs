@@ -49,10 +49,9 @@ mod uri;
 mod websocket;
 
 pub use crate::callback::{Reason, Target};
-pub use crate::dial::{Connector, DialOptions, InvalidProxy, Io, Proxy, TlsOptions, TlsOptionsError};
+pub use crate::dial::{DialOptions, InvalidProxy, Io, Proxy, TlsOptions, TlsOptionsError};
 pub use crate::error::{ClientSendError, ConnectError, ProxyRefusal, Step};
 pub use crate::persistent::{PersistentWebSocket, WebSocketEvent};
-pub use crate::uri::take_credentials;
 pub use crate::websocket::end::{EndCause, WebSocketEnd};
 pub use crate::websocket::options::{ConnectOptions, PingOptions, WebSocketOptions};
 pub use crate::websocket::{ConnectEvent, Progress, WebSocket};

@@ -24,7 +24,7 @@ wingbeat_base::debug_as_sentence!(InvalidOrigin);
 /// (RFC 7617), which `Debug` does not print. User and password may be percent-encoded.
 ///
 /// ```
-/// let (url, authorization) = wingbeat_client::take_credentials("ws://ann:p%40ss@example.org/chat");
+/// let (url, authorization) = wingbeat_client::hooks::take_credentials("ws://ann:p%40ss@example.org/chat");
 /// assert_eq!((&*url, authorization.unwrap().to_str().unwrap()), ("ws://example.org/chat", "Basic YW5uOnBAc3M="));
 /// ```
 #[must_use]

@@ -84,8 +84,7 @@ async fn a_silent_server_gets_a_ping_and_is_then_disconnected() {
 async fn a_server_that_reads_nothing_is_disconnected() {
     let (stream, other) = duplex(1 << 10);
     let client = async {
-        let mut options = WebSocketOptions::default();
-        options.max_output_bytes = 100_000;
+        let options = WebSocketOptions::default().with_max_output_bytes(100_000);
         let mut socket = WebSocket::open(stream, "ws://test", &options).await.unwrap();
         let large = "x".repeat(60_000);
         socket.feed(Message::Text(&large)).unwrap();

@@ -1,5 +1,6 @@
 //! The hooks for the other crates of Wingbeat. Applications must not use them: they may change in any release.
 
+pub use crate::terms::{TermError, read_term};
 use crate::{KeyOptions, Tokens};
 
 /// The external term format of Erlang, for the packets of Phoenix nodes.
@@ -10,12 +11,10 @@ pub mod etf {
     pub use crate::etf::term::Term;
 }
 
-#[doc(hidden)]
-impl Tokens {
-    /// A short text with which two nodes can check that they have the same secret. It is four bytes of a derived key
-    /// that nothing else uses, so it reveals less about the secret than any token does.
-    pub fn fingerprint(&self) -> String {
-        let key = self.keys.derive("\0fingerprint", KeyOptions::DEFAULT);
-        key[..4].iter().map(|byte| format!("{byte:02x}")).collect()
-    }
+/// A short text with which two nodes can check that they have the same secret. It is four bytes of a derived key that
+/// nothing else uses, so it reveals less about the secret than any token does.
+#[must_use]
+pub fn fingerprint(tokens: &Tokens) -> String {
+    let key = tokens.keys.derive("\0fingerprint", KeyOptions::DEFAULT);
+    key[..4].iter().map(|byte| format!("{byte:02x}")).collect()
 }

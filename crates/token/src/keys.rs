@@ -28,12 +28,9 @@ pub enum KeyDigest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct KeyOptions {
-    /// The hash function of PBKDF2. Default: SHA-256.
-    pub digest: KeyDigest,
-    /// The number of PBKDF2 rounds. Default: 1000.
-    pub iterations: NonZeroU32,
-    /// Length of the key in bytes. Default: 32.
-    pub key_bytes: NonZeroU16,
+    pub(crate) digest: KeyDigest,
+    pub(crate) iterations: NonZeroU32,
+    pub(crate) key_bytes: NonZeroU16,
 }
 
 impl KeyOptions {
@@ -44,19 +41,19 @@ impl KeyOptions {
         key_bytes: NonZeroU16::new(32).unwrap(),
     };
 
-    /// Sets the hash function of PBKDF2.
+    /// Sets the hash function of PBKDF2. Default: SHA-256.
     #[must_use]
     pub const fn with_digest(self, digest: KeyDigest) -> Self {
         Self { digest, ..self }
     }
 
-    /// Sets the number of rounds.
+    /// Sets the number of PBKDF2 rounds. Default: 1000.
     #[must_use]
     pub const fn with_iterations(self, iterations: NonZeroU32) -> Self {
         Self { iterations, ..self }
     }
 
-    /// Sets the length of the key in bytes.
+    /// Sets the length of the key in bytes. Default: 32.
     #[must_use]
     pub const fn with_key_bytes(self, key_bytes: NonZeroU16) -> Self {
         Self { key_bytes, ..self }

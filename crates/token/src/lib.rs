@@ -38,7 +38,6 @@ use std::time::Duration;
 
 pub use keys::{KeyDigest, KeyOptions};
 pub use sign::{SignError, SignOptions};
-pub use terms::{TermError, read_term};
 pub use verify::{Dated, TokenError, VerifyOptions};
 
 use keys::TokenKeys;
@@ -51,7 +50,7 @@ pub const MIN_SECRET_BYTES: usize = 20;
 pub const MAX_TOKEN_BYTES: usize = 64 * 1024;
 
 /// How long a token is valid by default: one day.
-pub const DEFAULT_MAX_AGE: MaxAge = MaxAge::Within(Duration::from_secs(86_400));
+const DEFAULT_MAX_AGE: MaxAge = MaxAge::Within(Duration::from_secs(86_400));
 
 /// Signs and verifies, encrypts and decrypts with one `secret_key_base`. Cloning is cheap; all clones share the derived
 /// keys.

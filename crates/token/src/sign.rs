@@ -15,23 +15,21 @@ use crate::etf::MAX_DEPTH;
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct SignOptions {
-    /// How long the token is valid, unless the options for verifying it say otherwise. Default: one day.
-    pub max_age: MaxAge,
-    /// When the token was signed, in whole milliseconds. Default: now.
-    pub signed_at: Option<SystemTime>,
+    pub(crate) max_age: MaxAge,
+    pub(crate) signed_at: Option<SystemTime>,
 }
 
 impl SignOptions {
     /// Valid for a day from now.
     pub const DEFAULT: Self = Self { max_age: DEFAULT_MAX_AGE, signed_at: None };
 
-    /// Sets how long the token is valid.
+    /// Sets how long the token is valid, unless the options for verifying it say otherwise. Default: one day.
     #[must_use]
     pub fn with_max_age(self, max_age: impl Into<MaxAge>) -> Self {
         Self { max_age: max_age.into(), ..self }
     }
 
-    /// Sets when the token was signed.
+    /// Sets when the token was signed, in whole milliseconds. Default: now.
     #[must_use]
     pub const fn with_signed_at(self, signed_at: SystemTime) -> Self {
         Self { signed_at: Some(signed_at), ..self }

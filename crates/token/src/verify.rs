@@ -30,32 +30,29 @@ pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct VerifyOptions {
-    /// How old the token may be. Default: `None`, the maximum age in the token.
-    pub max_age: Option<MaxAge>,
-    /// The current time. Default: `None`, that of the system's clock.
-    pub now: Option<SystemTime>,
-    /// How much the clocks of the signing and the verifying server may differ. Default: zero. A token stays valid for
-    /// this much longer. Its time of signing may be this far in the future, or 60 s if that is more.
-    pub leeway: Duration,
+    pub(crate) max_age: Option<MaxAge>,
+    pub(crate) now: Option<SystemTime>,
+    pub(crate) leeway: Duration,
 }
 
 impl VerifyOptions {
     /// The maximum age in the token, and the system's clock.
     pub const DEFAULT: Self = Self { max_age: None, now: None, leeway: Duration::ZERO };
 
-    /// Sets how old a token may be. This overrides the maximum age in the token.
+    /// Sets how old a token may be. Default: the maximum age in the token.
     #[must_use]
     pub fn with_max_age(self, max_age: impl Into<MaxAge>) -> Self {
         Self { max_age: Some(max_age.into()), ..self }
     }
 
-    /// Sets the current time.
+    /// Sets the current time. Default: that of the system's clock.
     #[must_use]
     pub const fn with_now(self, now: SystemTime) -> Self {
         Self { now: Some(now), ..self }
     }
 
-    /// Sets how much clocks may differ.
+    /// Sets how much the clocks of the signing and the verifying server may differ. Default: zero. A token stays valid
+    /// for this much longer. Its time of signing may be this far in the future, or 60 s if that is more.
     #[must_use]
     pub const fn with_leeway(self, leeway: Duration) -> Self {
         Self { leeway, ..self }
@@ -81,7 +78,7 @@ pub enum TokenError {
     /// The token is older than its maximum age.
     #[error("token has expired")]
     Expired,
-    /// The token was signed in the future, by more than 60 s and more than [`VerifyOptions::leeway`].
+    /// The token was signed in the future, by more than 60 s and more than [`VerifyOptions::with_leeway`].
     #[error("token was signed in the future: the clock of the server that signed it is ahead of this server's clock")]
     NotYet,
 }

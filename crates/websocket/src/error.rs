@@ -38,19 +38,19 @@ pub enum ProtocolError {
     /// A text or binary frame arrived before the previous message was complete.
     #[error("a new message before the last one ended (RFC 6455 §5.4)")]
     MessageNotFinished,
-    /// The frame is larger than [`Limits::max_frame_bytes`](crate::Limits::max_frame_bytes).
+    /// The frame is larger than [`Limits::with_max_frame_bytes`](crate::Limits::with_max_frame_bytes).
     #[error("a frame of more than {limit} bytes (RFC 6455 §10.4)")]
     FrameTooBig {
         /// The limit, in bytes.
         limit: usize,
     },
-    /// The message is larger than [`Limits::max_message_bytes`](crate::Limits::max_message_bytes).
+    /// The message is larger than [`Limits::with_max_message_bytes`](crate::Limits::with_max_message_bytes).
     #[error("a message of more than {limit} bytes (RFC 6455 §10.4)")]
     MessageTooBig {
         /// The limit, in bytes.
         limit: usize,
     },
-    /// The message has more frames than [`Limits::max_fragments`](crate::Limits::max_fragments).
+    /// The message has more frames than [`Limits::with_max_fragments`](crate::Limits::with_max_fragments).
     #[error("a message in more than {limit} fragments (RFC 6455 §10.4)")]
     TooManyFragments {
         /// The limit, in frames.

@@ -8,6 +8,10 @@ use wingbeat_channels_client::{Channel, ClientSocketOptions, Socket, Transport};
 use crate::Failure;
 use crate::plan::{Order, Plan, PlanResult, Series, Text};
 
+/// The documented defaults of `ClientSocketOptions::with_max_buffered`.
+const MAX_BUFFERED_PUSHES: usize = 100;
+const MAX_BUFFERED_BYTES: usize = 16 << 20;
+
 #[derive(Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
 enum Event {
@@ -17,7 +21,7 @@ enum Event {
 /// Carries out `plan`. Fails at the first error of the channel, which the client would otherwise hide by joining again.
 pub(crate) async fn run(address: &str, transport: Transport, plan: &Plan) -> Result<PlanResult, Failure> {
     let options = ClientSocketOptions::default().with_transport(transport);
-    let sent = plan.send.unwrap_or(Series::filling(options.max_buffered_pushes, options.max_buffered_bytes));
+    let sent = plan.send.unwrap_or(Series::filling(MAX_BUFFERED_PUSHES, MAX_BUFFERED_BYTES));
     let socket = Socket::connect(&format!("ws://{address}/socket"), options)?;
     let channel = socket.channel(&plan.topic, json!({}));
     let (sender, mut errors) = mpsc::unbounded_channel();

@@ -11,6 +11,8 @@ use crate::plan::{Order, Plan, PlanResult, Series, Text, json};
 /// The total size of the texts if the plan names no series to send. The raw clients have no byte limit to fill: they
 /// limit only the number of waiting messages, or have no buffer.
 const BURST_BYTES: usize = 16 << 20;
+/// The documented default of `Options::with_max_waiting_infos`.
+const MAX_WAITING_INFOS: usize = 1024;
 
 trait Link {
     async fn send(&mut self, text: String) -> Result<(), Failure>;
@@ -37,7 +39,7 @@ pub(crate) async fn callbacks(address: &str, plan: &Plan) -> Result<PlanResult, 
 
 async fn run(mut link: impl Link, plan: &Plan) -> Result<PlanResult, Failure> {
     // Leaves space in the buffer for the two messages that follow the texts: `Order::Give` and `Order::Report`.
-    let sent = plan.send.unwrap_or(Series::filling(Options::default().max_waiting_infos - 2, BURST_BYTES));
+    let sent = plan.send.unwrap_or(Series::filling(MAX_WAITING_INFOS - 2, BURST_BYTES));
     for n in 0..sent.count {
         link.send(json(&Order::Take(sent.text(n).await))).await?;
     }

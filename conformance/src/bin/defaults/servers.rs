@@ -41,7 +41,7 @@ pub(crate) async fn serve(nats: &str) -> Result<(), Failure> {
     let (raw, long_poll) = (SocketOptions::default(), LongPollOptions::new());
     let mount = MountOptions::new().with_longpoll(long_poll.clone());
     let limits = json!({
-        "rawBytes": raw.limits.max_message_bytes,
+        "rawBytes": raw.limits.max_message_bytes(),
         "webSocketBytes": mount.max_frame_size,
         "longPollBytes": long_poll.max_body_bytes,
         "idleSeconds": raw.idle_timeout.max(mount.timeout).map(|timeout| timeout.as_secs()),

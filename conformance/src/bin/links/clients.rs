@@ -9,7 +9,9 @@ use serde_json::json;
 use wingbeat_channels_client::{ClientSocketOptions, Socket};
 use wingbeat_client::callback::{self, Client, ClientContext, Disconnected, Next, Options, Target};
 use wingbeat_client::connection::{Connection, ConnectionOptions, Protocols};
-use wingbeat_client::{CloseCode, ConnectOptions, Message, PersistentWebSocket, TlsOptions, WebSocket, WebSocketEvent};
+use wingbeat_client::{
+    CloseCode, ConnectOptions, DialOptions, Message, PersistentWebSocket, TlsOptions, WebSocket, WebSocketEvent,
+};
 
 use crate::feed::{Feed, Pace};
 use crate::{Failure, exit, print};
@@ -55,7 +57,7 @@ pub(crate) async fn run(client: ClientChoice, url: String) -> Result<(), Failure
             let (connection, _events) = Connection::open(&origin, shared)?;
             receive(connection.websocket(uri.path(), &options.socket).await?).await;
         }
-        ClientChoice::Channels => channels(&url, options.dial.tls).await?,
+        ClientChoice::Channels => channels(&url, options.dial).await?,
     }
     Ok(())
 }
@@ -104,9 +106,9 @@ enum Event {
     Tick { text: String },
 }
 
-async fn channels(url: &str, tls: TlsOptions) -> Result<(), Failure> {
+async fn channels(url: &str, dial: DialOptions) -> Result<(), Failure> {
     let mut options = ClientSocketOptions::default();
-    options.connect.dial.tls = tls;
+    options.connect.dial = dial;
     let socket = Socket::connect(url, options)?;
     socket.on_close(|end| exit(end));
     let channel = socket.channel("feed", json!({}));

@@ -169,8 +169,10 @@ impl Scenario {
             tokio::join!(change_link, run_callbacks(client.expect("it opens"), app.clone()));
         } else if self.transport == Transport::Http2 {
             let mut http = ConnectionOptions::default().with_dial(dial).with_protocols(Protocols::Http2);
-            http.keep_alive.take_if(|_| !self.has_pings);
-            http.max_unread_bytes = 2 * BUFFER_BYTES as u32;
+            if !self.has_pings {
+                http = http.with_keep_alive(None);
+            }
+            http = http.with_max_unread_bytes(2 * BUFFER_BYTES as u32);
             let (connection, _) = Connection::open("http://127.0.0.1", http.with_retry(Retry::never())).expect("a URL");
             let socket = connection.websocket("/", &options.socket).await.expect("it opens");
             tokio::join!(change_link, run_loop(socket, app.clone()));

@@ -59,10 +59,15 @@ impl Client {
 
 impl Options {
     fn for_socket(self) -> ClientSocketOptions {
-        let mut options = ClientSocketOptions::default().with_params(self.params);
-        options.reconnect = Delays::new([Duration::from_millis(20)]);
-        options.long_poll_fallback = self.fallback_ms.map(Duration::from_millis);
-        options.timeout = self.timeout_ms.map_or(options.timeout, Duration::from_millis);
+        let mut options = ClientSocketOptions::default()
+            .with_params(self.params)
+            .with_reconnect(Delays::new([Duration::from_millis(20)]));
+        if let Some(after) = self.fallback_ms.map(Duration::from_millis) {
+            options = options.with_long_poll_fallback(after);
+        }
+        if let Some(timeout) = self.timeout_ms.map(Duration::from_millis) {
+            options = options.with_timeout(timeout);
+        }
         if self.long_poll {
             options = options.with_transport(Transport::LongPoll);
         }

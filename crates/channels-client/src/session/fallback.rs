@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use crate::options::Transport;
 
-/// Remembers whether the [fallback to long poll](crate::ClientSocketOptions::long_poll_fallback) was necessary. Sockets
-/// that get clones of one value share it, like the pages of one browser session.
+/// Remembers whether the [fallback to long poll](crate::ClientSocketOptions::with_long_poll_fallback) was necessary.
+/// Sockets that get clones of one value share it, like the pages of one browser session.
 #[derive(Clone, Debug, Default)]
 pub struct FallbackMemory(Arc<AtomicBool>);
 

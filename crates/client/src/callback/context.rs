@@ -35,7 +35,7 @@ impl ClientContext<'_> {
     ///
     /// # Errors
     /// [`ClientSendError::Closed`] if the connection is closing or closed, [`ClientSendError::Full`] if the waiting
-    /// output would exceed [`max_output_bytes`](crate::WebSocketOptions::max_output_bytes).
+    /// output would exceed [`max_output_bytes`](crate::WebSocketOptions::with_max_output_bytes).
     pub fn send(&mut self, message: Message<'_>) -> Result<(), ClientSendError> {
         self.send_with(message, Compression::Auto)
     }

@@ -104,7 +104,7 @@ impl<I> Handle<I> {
     /// [gives them or the info back](super::Client::handle_unsent).
     ///
     /// # Errors
-    /// - [`ClientSendError::Full`] if [`max_waiting_infos`](super::Options::max_waiting_infos) is reached
+    /// - [`ClientSendError::Full`] if [`max_waiting_infos`](super::Options::with_max_waiting_infos) is reached
     /// - [`ClientSendError::Closed`] if the client has ended after `close` or `stop`
     /// - [`ClientSendError::Ended`] with the cause if the client has given up or panicked
     pub fn info(&self, info: I) -> Result<(), ClientSendError> {

@@ -49,32 +49,29 @@ impl<U: Into<String>> From<U> for Target {
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Options {
-    /// The delays before reconnects that [`Disconnected::advice`](super::Disconnected::advice) uses. Default:
-    /// [`Backoff::DEFAULT`].
-    pub backoff: Backoff,
-    /// The largest number of [infos](super::Handle::info) that may wait for the client, for example until it is
-    /// connected and logged in. Further calls fail with [`ClientSendError::Full`](crate::ClientSendError::Full).
-    /// Default: 1,024.
-    pub max_waiting_infos: usize,
-    /// Whether the client logs its outages, and that it has given up. Turn this off if your callbacks report both.
-    /// Default: yes.
-    pub outage_log: bool,
+    pub(crate) backoff: Backoff,
+    pub(crate) max_waiting_infos: usize,
+    pub(crate) outage_log: bool,
 }
 
 impl Options {
-    /// Sets the delays before reconnects.
+    /// Sets the delays before reconnects that [`Disconnected::advice`](super::Disconnected::advice) uses. Default:
+    /// [`Backoff::DEFAULT`].
     #[must_use]
     pub const fn with_backoff(self, backoff: Backoff) -> Self {
         Self { backoff, ..self }
     }
 
-    /// Sets the largest number of infos that may wait.
+    /// Sets the largest number of [infos](super::Handle::info) that may wait for the client, for example until it is
+    /// connected and logged in. Further calls fail with [`ClientSendError::Full`](crate::ClientSendError::Full).
+    /// Default: 1,024.
     #[must_use]
     pub const fn with_max_waiting_infos(self, max_waiting_infos: usize) -> Self {
         Self { max_waiting_infos, ..self }
     }
 
-    /// Sets whether the client logs its outages, and that it has given up.
+    /// Sets whether the client logs its outages, and that it has given up. Turn this off if your callbacks report both.
+    /// Default: yes.
     #[must_use]
     pub const fn with_outage_log(self, outage_log: bool) -> Self {
         Self { outage_log, ..self }

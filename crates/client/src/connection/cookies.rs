@@ -18,7 +18,7 @@ pub trait Cookies: Send + Sync + 'static {
 
 /// A shared cookie store.
 #[derive(Clone)]
-pub struct CookieKeeper(pub(super) Arc<dyn Cookies>);
+pub(crate) struct CookieKeeper(pub(super) Arc<dyn Cookies>);
 
 impl fmt::Debug for CookieKeeper {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -16,7 +16,7 @@ pub enum RequestError {
     /// nothing.
     #[error("the request cannot be sent: {0}")]
     Invalid(String),
-    /// The queue of requests has reached [`max_waiting_requests`](super::ConnectionOptions::max_waiting_requests).
+    /// The queue of requests has reached [`max_waiting_requests`](super::ConnectionOptions::with_max_waiting_requests).
     /// Nothing was sent. During an outage it contains the last error.
     #[error("the request queue is full: {} requests are waiting{}", .0, because(.1.as_deref()))]
     TooManyWaiting(usize, Option<Arc<ConnectError>>),
@@ -41,8 +41,8 @@ pub enum RequestError {
     /// The server did not respond, or did not read the request, within this time. The request is cancelled.
     #[error("the server did not respond within {0:?}")]
     TimedOut(Duration),
-    /// The body of the response exceeds [`max_body_bytes`](super::ConnectionOptions::max_body_bytes). The request is
-    /// cancelled.
+    /// The body of the response exceeds [`max_body_bytes`](super::ConnectionOptions::with_max_body_bytes). The request
+    /// is cancelled.
     #[error("the body is larger than {0} bytes")]
     TooLarge(usize),
 }

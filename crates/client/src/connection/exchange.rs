@@ -168,10 +168,9 @@ impl Exchange {
     ///
     /// This drops the exchange, so it cancels a body that you have not finished.
     ///
-    /// # Errors
-    /// The same as [`recv`](Self::recv), and [`RequestError::TooLarge`] if the body exceeds
-    /// [`max_body_bytes`](super::ConnectionOptions::max_body_bytes). It also fails if the request has already failed or
-    /// was cancelled.
+    /// # Errors The same as [`recv`](Self::recv), and [`RequestError::TooLarge`] if the body exceeds
+    /// [`max_body_bytes`](super::ConnectionOptions::with_max_body_bytes). It also fails if the request has already
+    /// failed or was cancelled.
     pub async fn response(mut self) -> Result<Response<Bytes>, RequestError> {
         if self.framing.is_complete() {
             self.try_queue_end();

@@ -49,14 +49,14 @@ use bytes::Bytes;
 use http::{Request, Response};
 use tokio::sync::broadcast;
 
-pub use self::cookies::{CookieKeeper, Cookies};
+pub use self::cookies::Cookies;
 pub use self::error::{Lost, RequestError};
 pub use self::event::{Event, Events, ObserverEvent, Protocol, StreamId};
 pub use self::exchange::{Exchange, Part};
 pub use self::inner::{ConnectionStatus, State};
 #[cfg(feature = "cookies")]
 pub use self::jar::CookieJar;
-pub use self::options::{ConnectionOptions, Failure, Observer, Protocols, Retry};
+pub use self::options::{ConnectionOptions, Failure, Protocols, Retry};
 pub use self::reconnecting::ReconnectingWebSocket;
 pub use self::tunnel::Tunnel;
 
@@ -79,8 +79,8 @@ use crate::websocket::options::WebSocketOptions;
 ///
 /// Clones share the connection. It closes when the last clone is dropped: WebSockets send Close 1001, running requests
 /// may finish, and HTTP/2 sends GOAWAY. Requests and WebSockets that are still open end after
-/// [`close_timeout`](ConnectionOptions::close_timeout) without any transfer of data. So keep a clone as long as you use
-/// a WebSocket of the connection.
+/// [`close_timeout`](ConnectionOptions::with_close_timeout) without any transfer of data. So keep a clone as long as
+/// you use a WebSocket of the connection.
 ///
 /// Healthy servers end connections, too: they close an idle one, answer with `Connection: close`, or send GOAWAY. If a
 /// request is waiting, the client then reconnects at once, and otherwise after the usual delay. It always waits if the
@@ -271,8 +271,7 @@ impl Connection {
     }
 
     /// Waits for the end of a running DNS lookup, so that the caller can start a timeout after it.
-    #[doc(hidden)]
-    pub async fn wait_for_lookup(&self) {
+    pub(crate) async fn wait_for_lookup(&self) {
         let mut phase = self.inner.phase.subscribe();
         // This cannot fail: `self` keeps the sender.
         let _ = phase.wait_for(|phase| !matches!(phase, DriverPhase::Step(Step::Lookup))).await;

@@ -18,51 +18,25 @@ pub(super) const HTTP2_PINGS: PingOptions = PingOptions::new(Duration::from_secs
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ConnectionOptions {
-    /// Addresses, proxies, TLS and the timeouts of connecting.
-    pub dial: DialOptions,
-    /// The version of HTTP. Default: HTTP/2 if the server selects it in the TLS handshake, otherwise HTTP/1.1.
-    pub protocols: Protocols,
-    /// Whether and when to reconnect. Default: with growing delays, for as long as the server is away.
-    pub retry: Retry,
-    /// When to send Pings of HTTP/2; `None`: never. HTTP/1.1 has no Ping. Default: every 30 s, with a timeout of 60 s.
-    pub keep_alive: Option<PingOptions>,
+    pub(crate) dial: DialOptions,
+    pub(crate) protocols: Protocols,
+    pub(crate) retry: Retry,
+    pub(crate) keep_alive: Option<PingOptions>,
     /// How long a request may wait for the connection or for a free stream. Default: 30 s.
     pub wait_timeout: Duration,
-    /// How long the head of a response may take, including interim responses. Default: 30 s.
-    pub response_timeout: Duration,
-    /// How long the next piece of a response body may take. Default: 30 s.
-    pub body_timeout: Duration,
-    /// How long the server may read nothing of a request body. Default: 15 s.
-    pub write_timeout: Duration,
-    /// After the application has closed the connection: how long running requests may go without sending or receiving a
-    /// byte. Then they are cancelled. Default: 15 s.
-    pub close_timeout: Duration,
-    /// The longest total time for running requests after the connection was closed, even if data is still transferred;
-    /// `None`: no limit. Default: 10 min.
-    pub delivery_timeout: Option<Duration>,
-    /// How many requests may wait for the connection or for a free stream. More fail with
-    /// [`RequestError::TooManyWaiting`](super::RequestError::TooManyWaiting). Default: 1000.
-    pub max_waiting_requests: usize,
-    /// The largest number of parallel streams over HTTP/2. The server may allow fewer. More requests wait. Default:
-    /// 100.
-    pub max_streams: u16,
-    /// How much unread data one HTTP/2 stream may buffer, in bytes. At the limit the server stops sending on this
-    /// stream, and others continue. A connection buffers at most `max_streams` times as much. Each unread DATA frame
-    /// also takes about 250 bytes of memory; the connection ends if that adds up to 1,024 times this limit. Default:
-    /// 1 MiB.
-    pub max_unread_bytes: u32,
-    /// The largest head of a response, in bytes. A larger one is an error. Default: 64 KiB.
-    pub max_head_bytes: u32,
-    /// The largest body that [`Exchange::response`](super::Exchange::response) and
-    /// [`Connection::get`](super::Connection::get) accept, in bytes. A larger one is an error. Default: 16 MiB.
-    pub max_body_bytes: usize,
-    /// Whether to log outages, and the end of the attempts to reconnect. With [`Retry::never`], the waiting requests
-    /// get the error instead. Default: yes.
-    pub outage_log: bool,
-    /// The cookie store. Default: none, cookies are ignored.
-    pub cookies: Option<CookieKeeper>,
-    /// A function that is called for each [`ObserverEvent`]. Default: none.
-    pub observer: Option<Observer>,
+    pub(crate) response_timeout: Duration,
+    pub(crate) body_timeout: Duration,
+    pub(crate) write_timeout: Duration,
+    pub(crate) close_timeout: Duration,
+    pub(crate) delivery_timeout: Option<Duration>,
+    pub(crate) max_waiting_requests: usize,
+    pub(crate) max_streams: u16,
+    pub(crate) max_unread_bytes: u32,
+    pub(crate) max_head_bytes: u32,
+    pub(crate) max_body_bytes: usize,
+    pub(crate) outage_log: bool,
+    pub(crate) cookies: Option<CookieKeeper>,
+    pub(crate) observer: Option<Observer>,
 }
 
 impl ConnectionOptions {
@@ -96,51 +70,54 @@ impl ConnectionOptions {
         Self { wait_timeout, ..self }
     }
 
-    /// Sets how long the head of a response may take.
+    /// Sets how long the head of a response may take, including interim responses. Default: 30 s.
     #[must_use]
     pub fn with_response_timeout(self, response_timeout: Duration) -> Self {
         Self { response_timeout, ..self }
     }
 
     /// Sets how long running requests may go without sending or receiving a byte after the application has closed the
-    /// connection.
+    /// connection. Then they are canceled. Default: 15 s.
     #[must_use]
     pub fn with_close_timeout(self, close_timeout: Duration) -> Self {
         Self { close_timeout, ..self }
     }
 
-    /// Sets the longest total time for running requests after the connection was closed; `None`: no limit.
+    /// Sets the longest total time for running requests after the connection was closed, even if data is still
+    /// transferred; `None`: no limit. Default: 10 min.
     #[must_use]
     pub fn with_delivery_timeout(self, delivery_timeout: impl Into<Option<Duration>>) -> Self {
         Self { delivery_timeout: delivery_timeout.into(), ..self }
     }
 
-    /// Sets the version of HTTP.
+    /// Sets the version of HTTP. Default: HTTP/2 if the server selects it in the TLS handshake, otherwise HTTP/1.1.
     #[must_use]
     pub fn with_protocols(self, protocols: Protocols) -> Self {
         Self { protocols, ..self }
     }
 
-    /// Sets whether and when to reconnect.
+    /// Sets whether and when to reconnect. Default: with growing delays, for as long as the server is away.
     #[must_use]
     pub fn with_retry(self, retry: Retry) -> Self {
         Self { retry, ..self }
     }
 
-    /// Sets when to send Pings of HTTP/2; `None` turns them off.
+    /// Sets when to send Pings of HTTP/2; `None`: never. HTTP/1.1 has no Ping. Default: every 30 s, with a timeout of
+    /// 60 s.
     #[must_use]
     pub fn with_keep_alive(self, keep_alive: impl Into<Option<PingOptions>>) -> Self {
         Self { keep_alive: keep_alive.into(), ..self }
     }
 
     /// Stores cookies from responses in `cookies`, and sends them with requests. Several connections can share one
-    /// store.
+    /// store. By default, cookies are ignored.
     #[must_use]
     pub fn with_cookies(self, cookies: Arc<dyn Cookies>) -> Self {
         Self { cookies: Some(CookieKeeper(cookies)), ..self }
     }
 
-    /// Sets whether to log outages, and the end of the attempts to reconnect.
+    /// Sets whether to log outages, and the end of the attempts to reconnect. With [`Retry::never`], the waiting
+    /// requests get the error instead. Default: yes.
     #[must_use]
     pub fn with_outage_log(self, outage_log: bool) -> Self {
         Self { outage_log, ..self }
@@ -151,6 +128,54 @@ impl ConnectionOptions {
     #[must_use]
     pub fn with_observer(self, observer: impl Fn(&ObserverEvent<'_>) + Send + Sync + 'static) -> Self {
         Self { observer: Some(Observer(Arc::new(observer))), ..self }
+    }
+
+    /// Sets how long the next piece of a response body may take. Default: 30 s.
+    #[must_use]
+    pub fn with_body_timeout(self, body_timeout: Duration) -> Self {
+        Self { body_timeout, ..self }
+    }
+
+    /// Sets how long the server may read nothing of a request body. Default: 15 s.
+    #[must_use]
+    pub fn with_write_timeout(self, write_timeout: Duration) -> Self {
+        Self { write_timeout, ..self }
+    }
+
+    /// Sets how many requests may wait for the connection or for a free stream. More fail with
+    /// [`RequestError::TooManyWaiting`](super::RequestError::TooManyWaiting). Default: 1000.
+    #[must_use]
+    pub fn with_max_waiting_requests(self, max_waiting_requests: usize) -> Self {
+        Self { max_waiting_requests, ..self }
+    }
+
+    /// Sets the largest number of parallel streams over HTTP/2. The server may allow fewer. More requests wait.
+    /// Default: 100.
+    #[must_use]
+    pub fn with_max_streams(self, max_streams: u16) -> Self {
+        Self { max_streams, ..self }
+    }
+
+    /// Sets how much unread data one HTTP/2 stream may buffer, in bytes. At the limit the server stops sending on this
+    /// stream, and others continue. A connection buffers at most `max_streams` times as much. Each unread DATA frame
+    /// also takes about 250 bytes of memory; the connection ends if that adds up to 1,024 times this limit. Default: 1
+    /// MiB.
+    #[must_use]
+    pub fn with_max_unread_bytes(self, max_unread_bytes: u32) -> Self {
+        Self { max_unread_bytes, ..self }
+    }
+
+    /// Sets the largest head of a response, in bytes. A larger one is an error. Default: 64 KiB.
+    #[must_use]
+    pub fn with_max_head_bytes(self, max_head_bytes: u32) -> Self {
+        Self { max_head_bytes, ..self }
+    }
+
+    /// Sets the largest body that [`Exchange::response`](super::Exchange::response) and
+    /// [`Connection::get`](super::Connection::get) accept, in bytes. A larger one is an error. Default: 16 MiB.
+    #[must_use]
+    pub fn with_max_body_bytes(self, max_body_bytes: usize) -> Self {
+        Self { max_body_bytes, ..self }
     }
 }
 
@@ -195,20 +220,20 @@ pub enum Protocols {
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Retry {
-    /// The delays before attempts. Default: [`Backoff::DEFAULT`].
-    pub backoff: Backoff,
-    /// How many times to reconnect after consecutive failures; 0: never. The count restarts after a connection that
-    /// lasted 5 s, carried a response, ended with GOAWAY, or was closed by the server after 1 s or more without a
-    /// request. After an error that is not [transient](ConnectError::is_transient) there is no further attempt.
-    /// Default: `u32::MAX`, which is no limit.
-    pub max_retries: u32,
+    pub(crate) backoff: Backoff,
+    pub(crate) max_retries: u32,
     decide: Option<RetryDecision>,
 }
 
 type RetryDecision = Arc<dyn Fn(&Failure<'_>) -> Option<Duration> + Send + Sync>;
 
 impl Retry {
-    /// Tries to reconnect up to `max_retries` times in a row, with the delays of `backoff`.
+    /// Tries to reconnect up to `max_retries` times in a row, with the delays of `backoff`. The default is
+    /// [`Backoff::DEFAULT`] and `u32::MAX`, which means no limit.
+    ///
+    /// The count restarts after a connection that lasted 5 s, carried a response, ended with GOAWAY, or was closed by
+    /// the server after 1 s or more without a request. After an error that is not
+    /// [transient](ConnectError::is_transient) there is no further attempt.
     #[must_use]
     pub const fn new(backoff: Backoff, max_retries: u32) -> Self {
         Self { backoff, max_retries, decide: None }
@@ -266,7 +291,7 @@ pub struct Failure<'a> {
 
 /// A function that is called for each event; see [`ConnectionOptions::with_observer`].
 #[derive(Clone)]
-pub struct Observer(Arc<dyn Fn(&ObserverEvent<'_>) + Send + Sync>);
+pub(crate) struct Observer(Arc<dyn Fn(&ObserverEvent<'_>) + Send + Sync>);
 
 impl Observer {
     pub(super) fn notify(&self, event: &ObserverEvent<'_>) {

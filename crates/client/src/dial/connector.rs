@@ -12,7 +12,7 @@ use super::stream::Io;
 /// A function of the application that opens the stream to the server; see
 /// [`DialOptions::with_connector`](super::DialOptions::with_connector).
 #[derive(Clone)]
-pub struct Connector(Arc<dyn Fn() -> StreamFuture + Send + Sync>);
+pub(crate) struct Connector(Arc<dyn Fn() -> StreamFuture + Send + Sync>);
 
 type StreamFuture = BoxFuture<'static, io::Result<Box<dyn Io>>>;
 

@@ -23,7 +23,7 @@ use wingbeat_base::lookup;
 use wingbeat_websocket::handshake::WebSocketUri;
 
 pub(crate) use self::address_lock::AddressLock;
-pub use self::connector::Connector;
+use self::connector::Connector;
 pub use self::proxy::{InvalidProxy, Proxy};
 pub use self::stream::Io;
 pub use self::tls::{TlsOptions, TlsOptionsError};
@@ -40,40 +40,22 @@ pub(crate) const HTTP_11: &[u8] = b"http/1.1";
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct DialOptions {
-    /// Trusted authorities and the client certificate, for `wss://`, `https://` and `https://` proxies.
-    pub tls: TlsOptions,
-    /// The proxies to connect through, the nearest first. Default: none.
-    pub proxies: Vec<Proxy>,
-    /// Whether to use the proxy in environment variables if [`proxies`](Self::proxies) is empty; see
-    /// [`Proxy::from_environment`]. Default: no.
-    pub proxy_from_environment: bool,
-    /// The path of a Unix socket to connect to. Host and port of the URL then only appear in the request. With
-    /// [`proxies`](Self::proxies), it is the socket of the first proxy. Default: none.
-    pub unix_socket: Option<PathBuf>,
-    /// The addresses of the server, instead of a lookup of its name. They never replace the address of a proxy: a
-    /// proxy is asked to connect to the first of them. Default: empty, the name is looked up.
-    pub addresses: Vec<SocketAddr>,
-    /// Your own function that opens the stream to the server, for tunnels or tests. Name, addresses and Unix socket are
-    /// then ignored. With [`proxies`](Self::proxies), the stream must lead to the first proxy. Default: none.
-    pub connector: Option<Connector>,
-    /// The timeout of the DNS lookup. Default: 2 min, so that the system's resolver can try all its nameservers. It
-    /// normally gives up sooner by itself.
-    pub lookup_timeout: Duration,
-    /// The timeout for connecting to all addresses together. Default: 10 s.
-    pub connect_timeout: Duration,
-    /// The timeout for each proxy to connect to the next hop. Default: 10 s.
-    pub proxy_timeout: Duration,
-    /// The timeout of each TLS handshake. Default: 10 s.
-    pub tls_timeout: Duration,
-    /// Whether this process opens only one WebSocket at a time to an address and port, as RFC 6455 §4.1 requires. An
-    /// attempt then waits for the earlier handshakes. It fails if the server answers none of them for
-    /// [`connect_timeout`](Self::connect_timeout). Default: no. The rule protects servers from scripts in browsers;
-    /// with it, 200 handshakes of 100 ms take 20 s, and one that hangs delays all others.
-    pub takes_turns: bool,
+    pub(crate) tls: TlsOptions,
+    pub(crate) proxies: Vec<Proxy>,
+    pub(crate) proxy_from_environment: bool,
+    pub(crate) unix_socket: Option<PathBuf>,
+    pub(crate) addresses: Vec<SocketAddr>,
+    pub(crate) connector: Option<Connector>,
+    pub(crate) lookup_timeout: Duration,
+    pub(crate) connect_timeout: Duration,
+    pub(crate) proxy_timeout: Duration,
+    pub(crate) tls_timeout: Duration,
+    pub(crate) takes_turns: bool,
 }
 
 impl DialOptions {
-    /// Sets the trusted authorities and the client certificate.
+    /// Sets the trusted authorities and the client certificate, for `wss://` and `https://` URLs and for `https://`
+    /// proxies. Default: [`TlsOptions::system`].
     #[must_use]
     pub fn with_tls(self, tls: TlsOptions) -> Self {
         Self { tls, ..self }
@@ -87,25 +69,28 @@ impl DialOptions {
     }
 
     /// Sets whether to use the proxy in environment variables if no other is set; see [`Proxy::from_environment`].
+    /// Default: no.
     #[must_use]
     pub fn with_proxy_from_environment(self, proxy_from_environment: bool) -> Self {
         Self { proxy_from_environment, ..self }
     }
 
-    /// Connects to the Unix socket at `path`.
+    /// Connects to the Unix socket at `path`. The host and port of the URL then appear only in the request. With
+    /// proxies, it is the socket of the first proxy.
     #[must_use]
     pub fn with_unix_socket(self, path: impl Into<PathBuf>) -> Self {
         Self { unix_socket: Some(path.into()), ..self }
     }
 
-    /// Sets the [addresses](Self::addresses) of the server, and skips the DNS lookup.
+    /// Sets the addresses of the server, and skips the DNS lookup. They never replace the address of a proxy: a proxy
+    /// is asked to connect to the first of them.
     #[must_use]
     pub fn with_addresses(self, addresses: impl IntoIterator<Item = SocketAddr>) -> Self {
         Self { addresses: addresses.into_iter().collect(), ..self }
     }
 
     /// Calls `connect` for each attempt, instead of opening a socket. TLS and the opening handshake then run on its
-    /// stream.
+    /// stream. The name, addresses and Unix socket are ignored. With proxies, the stream must lead to the first proxy.
     ///
     /// ```
     /// use wingbeat_client::{ConnectOptions, DialOptions};
@@ -125,25 +110,26 @@ impl DialOptions {
         Self { connector: Some(Connector::new(connect)), ..self }
     }
 
-    /// Sets the timeout of the DNS lookup.
+    /// Sets the timeout of the DNS lookup. Default: 2 min, so that the system's resolver can try all its nameservers.
+    /// It normally gives up sooner by itself.
     #[must_use]
     pub fn with_lookup_timeout(self, lookup_timeout: Duration) -> Self {
         Self { lookup_timeout, ..self }
     }
 
-    /// Sets the timeout for each proxy.
+    /// Sets the timeout for each proxy to connect to the next hop. Default: 10 s.
     #[must_use]
     pub fn with_proxy_timeout(self, proxy_timeout: Duration) -> Self {
         Self { proxy_timeout, ..self }
     }
 
-    /// Sets the timeout for connecting to the addresses.
+    /// Sets the timeout for connecting to all addresses together. Default: 10 s.
     #[must_use]
     pub fn with_connect_timeout(self, connect_timeout: Duration) -> Self {
         Self { connect_timeout, ..self }
     }
 
-    /// Sets the timeout of each TLS handshake.
+    /// Sets the timeout of each TLS handshake. Default: 10 s.
     #[must_use]
     pub fn with_tls_timeout(self, tls_timeout: Duration) -> Self {
         Self { tls_timeout, ..self }
@@ -160,8 +146,12 @@ impl DialOptions {
         Ok(dial(&parse_uri(url)?.0, &options, &[HTTP_11], &|_| {}).await?.stream)
     }
 
-    /// Sets [`takes_turns`](Self::takes_turns): whether this process opens only one WebSocket at a time to the same
-    /// address.
+    /// Sets whether this process opens only one WebSocket at a time to an address and port, as RFC 6455 §4.1 requires.
+    /// An attempt then waits for the earlier handshakes. It fails if the server answers none of them within the
+    /// [connect timeout](Self::with_connect_timeout).
+    ///
+    /// Default: no. The rule protects servers from scripts in browsers; with it, 200 handshakes of 100 ms take 20 s,
+    /// and one that hangs delays all others.
     #[must_use]
     pub fn with_one_handshake_at_a_time(self, takes_turns: bool) -> Self {
         Self { takes_turns, ..self }

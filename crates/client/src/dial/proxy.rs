@@ -149,7 +149,7 @@ impl Proxy {
             if stream.read_buf(&mut answer).await? == 0 {
                 return Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof).into());
             }
-            if !may_complete_head(&answer[before..]) && answer.len() < HeadLimits::DEFAULT.max_bytes {
+            if !may_complete_head(&answer[before..]) && answer.len() < HeadLimits::DEFAULT.max_bytes() {
                 continue;
             }
             while let Some((status, used)) = status(&answer)? {

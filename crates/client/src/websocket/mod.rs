@@ -241,7 +241,7 @@ impl WebSocket {
     ///
     /// # Errors
     /// [`ClientSendError::Closed`] if the connection is closing or closed, [`ClientSendError::Full`] if the waiting
-    /// output would exceed [`max_output_bytes`](WebSocketOptions::max_output_bytes).
+    /// output would exceed [`max_output_bytes`](WebSocketOptions::with_max_output_bytes).
     pub fn feed(&mut self, message: Message<'_>) -> Result<(), ClientSendError> {
         self.feed_with(message, Compression::Auto)
     }

@@ -20,7 +20,7 @@ use crate::random::random;
 /// let options = ConnectOptions::default()
 ///     .with_subprotocols(["chat.v2", "chat.v1"])
 ///     .with_limits(Limits::DEFAULT.with_max_message_bytes(64 << 10));
-/// assert_eq!(options.socket.limits.max_message_bytes, 64 << 10);
+/// assert_eq!(options.socket.limits().max_message_bytes(), 64 << 10);
 /// ```
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
@@ -116,9 +116,7 @@ impl ConnectOptions {
 pub struct WebSocketOptions {
     /// Headers, subprotocols and compression. Default: no compression.
     pub request: ClientOptions,
-    /// Limits for frames, messages and fragments from the server. Beyond them the client closes the connection with
-    /// 1009, or with 1008 if a message has too many fragments. Default: messages of 64 MiB, in 16,384 fragments.
-    pub limits: Limits,
+    pub(crate) limits: Limits,
     /// When to send Pings; `None`: never. Default: [`PingOptions::DEFAULT`].
     pub keep_alive: Option<PingOptions>,
     /// The timeout of the opening handshake, from the request to the complete response. Default: 30 s.
@@ -142,9 +140,7 @@ pub struct WebSocketOptions {
     /// The wait ends sooner if the server also sends nothing for as long as [`keep_alive`](Self::keep_alive) allows. It
     /// ends after at most 15 s if you have closed with a code other than 1000, or the server has broken the protocol.
     pub write_timeout: Duration,
-    /// The maximum size of the output that may wait, in bytes. Sending more fails with
-    /// [`ClientSendError::Full`](crate::ClientSendError::Full), but a single message may be larger. Default: 16 MiB.
-    pub max_output_bytes: usize,
+    pub(crate) max_output_bytes: usize,
     pub(crate) normal_close_timeout: Option<Duration>,
 }
 
@@ -155,7 +151,8 @@ impl WebSocketOptions {
         Self { request, ..self }
     }
 
-    /// Sets the largest frames and messages that the server may send.
+    /// Sets the limits for frames, messages and fragments from the server. Beyond them the client closes the connection
+    /// with 1009, or with 1008 if a message has too many fragments. Default: messages of 64 MiB, in 16,384 fragments.
     #[must_use]
     pub fn with_limits(self, limits: Limits) -> Self {
         Self { limits, ..self }
@@ -201,10 +198,17 @@ impl WebSocketOptions {
         Self { write_timeout, ..self }
     }
 
-    /// Sets the maximum size of the output that may wait, in bytes.
+    /// Sets the maximum size of the output that may wait, in bytes. Sending more fails with
+    /// [`ClientSendError::Full`](crate::ClientSendError::Full), but a single message may be larger. Default: 16 MiB.
     #[must_use]
     pub fn with_max_output_bytes(self, max_output_bytes: usize) -> Self {
         Self { max_output_bytes, ..self }
+    }
+
+    /// The limits for frames, messages and fragments from the server.
+    #[must_use]
+    pub const fn limits(&self) -> Limits {
+        self.limits
     }
 
     /// The opening handshake for `uri`. Fails if the options contain something that must not be sent.
@@ -255,22 +259,31 @@ impl Default for WebSocketOptions {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PingOptions {
-    /// How long the server or the client may be silent before the client sends a Ping. Default: 30 s.
-    pub interval: Duration,
-    /// How long after the Ping the server may still be silent. Then the connection ends with
-    /// [`EndCause::Silent`](crate::EndCause::Silent). If the server has been reading slowly, the client waits longer.
-    /// Default: 270 s.
-    pub timeout: Duration,
+    pub(crate) interval: Duration,
+    pub(crate) timeout: Duration,
 }
 
 impl PingOptions {
     /// Sends a Ping after 30 s of silence, and ends the connection after 5 min of silence.
     pub const DEFAULT: Self = Self::new(Duration::from_secs(30), Duration::from_secs(270));
 
-    /// Sends a Ping after `interval` of silence, and ends the connection if the server then sends nothing for
-    /// `timeout`.
+    /// Sends a Ping after the server or the client has been silent for `interval`. If the server then sends nothing for
+    /// `timeout`, the connection ends with [`EndCause::Silent`](crate::EndCause::Silent). If the server has been
+    /// reading slowly, the client waits longer.
     #[must_use]
     pub const fn new(interval: Duration, timeout: Duration) -> Self {
         Self { interval, timeout }
+    }
+
+    /// How long either side may be silent before the client sends a Ping.
+    #[must_use]
+    pub const fn interval(self) -> Duration {
+        self.interval
+    }
+
+    /// How long after the Ping the server may still be silent.
+    #[must_use]
+    pub const fn timeout(self) -> Duration {
+        self.timeout
     }
 }

@@ -152,8 +152,7 @@ async fn refuse(mut dials: Dials, protocols: Protocols) {
 async fn a_refused_upload_frees_the_connection_although_the_caller_keeps_the_exchange() {
     for protocols in [Protocols::Http1, Protocols::Http2] {
         for is_whole in [false, true] {
-            let mut options = ConnectionOptions::default().with_protocols(protocols);
-            options.max_streams = 1;
+            let options = ConnectionOptions::default().with_protocols(protocols).with_max_streams(1);
             let (connection, _events, dials) = open_with(options);
             tokio::spawn(refuse(dials, protocols));
             let mut refused = match is_whole {

@@ -81,7 +81,10 @@ async fn after_an_orderly_end_the_next_request_gets_a_connection_at_once() {
         }
         while let Some(Some(event)) = tokio::task::unconstrained(events.recv()).now_or_never() {
             if let Event::Down { killed, retry_in, .. } = event {
-                assert!(killed.is_empty() && retry_in.unwrap() <= Backoff::DEFAULT.first, "{end:?}: {retry_in:?}");
+                assert!(
+                    killed.is_empty() && retry_in.unwrap() <= Backoff::DEFAULT.delay(1, 1.0),
+                    "{end:?}: {retry_in:?}"
+                );
             }
         }
     }
@@ -162,8 +165,8 @@ async fn a_quiet_websocket_outlives_goaway() {
 
 #[tokio::test(start_paused = true)]
 async fn the_smallest_frames_can_fill_the_window_of_an_unread_stream() {
-    let mut options = ConnectionOptions::default().with_protocols(Protocols::Http2);
-    (options.max_streams, options.max_unread_bytes) = (1, 2000);
+    let options =
+        ConnectionOptions::default().with_protocols(Protocols::Http2).with_max_streams(1).with_max_unread_bytes(2000);
     let (connection, _events, mut dials) = open_with(options);
     let server = async {
         let mut server = Frames::accept(dials.accept().await).await;

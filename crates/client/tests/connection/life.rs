@@ -50,8 +50,7 @@ async fn cl_gn1_a_unix_socket_is_called_localhost() {
     let folder = wingbeat_testkit::Folder::new("client");
     let path = folder.join("a.sock");
     let listener = tokio::net::UnixListener::bind(&path).unwrap();
-    let options =
-        ConnectionOptions::default().with_dial(wingbeat_client::DialOptions::default().with_unix_socket(&path));
+    let options = ConnectionOptions::default().with_dial(DialOptions::default().with_unix_socket(&path));
     let (connection, _events) = Connection::open("http://localhost", options).unwrap();
     let server = async {
         let (mut stream, _) = listener.accept().await.unwrap();
@@ -270,7 +269,6 @@ async fn cl_gn14_every_step_ends_at_its_timeout() {
     let error = connection.closed().await.expect("a reason");
     assert!(matches!(*error, ConnectError::TimedOut { step: Step::Tls, .. }), "{error}");
     assert_eq!(begin.elapsed().as_secs(), 10);
-    assert_eq!(DialOptions::default().lookup_timeout, Duration::from_secs(120));
 }
 
 #[tokio::test(start_paused = true)]

@@ -89,8 +89,7 @@ async fn an_upload_continues_while_the_server_reads() {
 
 #[tokio::test(start_paused = true)]
 async fn a_websocket_or_a_tunnel_does_not_wait_forever_for_a_free_stream() {
-    let mut options = ConnectionOptions::default().with_protocols(Protocols::Http2);
-    options.max_streams = 1;
+    let options = ConnectionOptions::default().with_protocols(Protocols::Http2).with_max_streams(1);
     let (connection, _events, mut dials) = open_with(options);
     let _server = dials.accept_http2().await;
     let _running = connection.request_in_pieces(Request::post("/").body(()).unwrap()).await.unwrap();

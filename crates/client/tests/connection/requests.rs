@@ -178,7 +178,7 @@ async fn cl_gn28_over_http2_a_cancelled_request_resets_only_its_stream() {
 async fn cl_gn27_an_unread_stream_does_not_block_others() {
     let mut options = ConnectionOptions::default().with_protocols(Protocols::Http2);
     // The three streams together exceed the default window of an HTTP/2 connection.
-    (options.max_streams, options.max_unread_bytes) = (3, 50_000);
+    options = options.with_max_streams(3).with_max_unread_bytes(50_000);
     let (connection, _events, mut dials) = open_with(options);
     let (mut http2, unread) = tokio::join!(dials.accept_http2(), ask(&connection, "/1"));
     let also_unread = ask(&connection, "/2").await;
@@ -255,8 +255,7 @@ async fn cl_gn17_a_body_that_the_server_does_not_read_times_out() {
 
 #[tokio::test(start_paused = true)]
 async fn cl_gn20_heads_and_bodies_have_limits() {
-    let mut options = ConnectionOptions::default();
-    (options.max_head_bytes, options.max_body_bytes) = (10_000, 4);
+    let options = ConnectionOptions::default().with_max_head_bytes(10_000).with_max_body_bytes(4);
     let (connection, _events, mut dials) = open_with(options.clone());
     let server = async {
         let mut stream = dials.accept().await;
@@ -285,8 +284,9 @@ async fn cl_gn20_heads_and_bodies_have_limits() {
 
 #[tokio::test(start_paused = true)]
 async fn cl_gn29_gn42_pings_detect_a_silent_server() {
-    let mut options = ConnectionOptions::default().with_protocols(Protocols::Http2);
-    options.keep_alive = Some(PingOptions::new(Duration::from_secs(10), Duration::from_secs(3)));
+    let options = ConnectionOptions::default()
+        .with_protocols(Protocols::Http2)
+        .with_keep_alive(Some(PingOptions::new(Duration::from_secs(10), Duration::from_secs(3))));
     let (connection, mut events, mut dials) = open_with(options);
     assert_eq!(connection.ping().await, None);
     let http2 = dials.accept_http2().await;

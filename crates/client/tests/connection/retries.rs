@@ -62,8 +62,7 @@ async fn cl_gn6_a_successful_connection_resets_the_counter() {
 
 #[tokio::test(start_paused = true)]
 async fn cl_gn3_gn14_waiting_requests_have_a_timeout_and_a_limit() {
-    let mut options = ConnectionOptions::default();
-    options.max_waiting_requests = 1;
+    let options = ConnectionOptions::default().with_max_waiting_requests(1);
     let (connection, _events, mut dials) = open_with(options);
     let _held = dials.next().await;
     let begin = Instant::now();
@@ -79,7 +78,7 @@ async fn the_longest_timeout_never_ends() {
     for protocols in [Protocols::Http1, Protocols::Http2] {
         let mut options = ConnectionOptions::default().with_protocols(protocols);
         options = options.with_wait_timeout(Duration::MAX).with_response_timeout(Duration::MAX);
-        options.body_timeout = Duration::MAX;
+        options = options.with_body_timeout(Duration::MAX);
         let (connection, _events, mut dials) = open_with(options);
         let server = async {
             if protocols == Protocols::Http2 {

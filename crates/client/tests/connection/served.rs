@@ -34,10 +34,9 @@ fn serve(http2: Http2Config) -> (Running, String, TlsOptions) {
 }
 
 fn options(running: &Running, tls: TlsOptions) -> ConnectionOptions {
-    let options = ConnectionOptions::default().with_tls(tls).with_retry(Retry::never());
     // `localhost` could resolve to an address at which the server does not listen.
-    let dial = options.dial.clone().with_addresses([running.local_addr()]);
-    options.with_dial(dial)
+    let dial = wingbeat_client::DialOptions::default().with_tls(tls).with_addresses([running.local_addr()]);
+    ConnectionOptions::default().with_dial(dial).with_retry(Retry::never())
 }
 
 #[tokio::test]

@@ -187,8 +187,7 @@ async fn cl_gn8_gn41_a_lost_websocket_reopens_and_can_resume() {
 #[tokio::test(start_paused = true)]
 async fn cl_gn22_gn45_gn46_each_websocket_has_options_and_limits_of_its_own() {
     let (connection, _events, mut dials) = open_http2();
-    let mut narrow = WebSocketOptions::default();
-    narrow.limits = Limits::DEFAULT.with_max_message_bytes(4);
+    let mut narrow = WebSocketOptions::default().with_limits(Limits::DEFAULT.with_max_message_bytes(4));
     narrow.request.headers.insert("x-who", "narrow".parse().unwrap());
     let server = async {
         let mut http2 = dials.accept_http2().await;

@@ -43,11 +43,11 @@ fn slow_retry() -> Retry {
 /// situation.
 async fn enter(situation: Situation) -> (Connection, Box<dyn Any>) {
     let (mut dial, mut dials) = dials();
-    (dial.connect_timeout, dial.tls_timeout) = (HOUR, HOUR);
+    dial = dial.with_connect_timeout(HOUR).with_tls_timeout(HOUR);
     let is_http2 = matches!(situation, Situation::BusyHttp2 | Situation::Draining);
     let mut options = ConnectionOptions::default().with_dial(dial).with_retry(slow_retry());
     options = options.with_protocols(if is_http2 { Protocols::Http2 } else { Protocols::Http1 });
-    (options.max_streams, options.wait_timeout) = (1, 7 * SECOND);
+    options = options.with_max_streams(1).with_wait_timeout(7 * SECOND);
     let url = if situation == Situation::TlsHandshake { "https://test" } else { "http://test" };
     let connection = Connection::open(url, options).unwrap().0;
     let busy = async || connection.request(Request::get("/").body("").unwrap()).await.unwrap();
@@ -197,8 +197,9 @@ async fn a_body_that_the_server_has_answered_and_does_not_read_ends_the_connecti
 
 #[tokio::test(start_paused = true)]
 async fn pings_do_not_prolong_the_close() {
-    let mut options = ConnectionOptions::default().with_protocols(Protocols::Http2);
-    options.keep_alive = Some(PingOptions::new(10 * SECOND, 5 * SECOND));
+    let options = ConnectionOptions::default()
+        .with_protocols(Protocols::Http2)
+        .with_keep_alive(Some(PingOptions::new(10 * SECOND, 5 * SECOND)));
     let (connection, _events, mut dials) = open_with(options);
     tokio::spawn(async move {
         let mut server = Frames::accept(dials.accept().await).await;

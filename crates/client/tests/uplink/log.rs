@@ -152,8 +152,7 @@ async fn a_plain_websocket_logs_a_failure_unless_its_owner_asks_for_it() {
 async fn a_connection_logs_its_outage_and_requests_name_the_cause() {
     let log = Log::default();
     let _listening = log.listen(Level::INFO);
-    let mut options = ConnectionOptions::default();
-    options.max_waiting_requests = 1;
+    let options = ConnectionOptions::default().with_max_waiting_requests(1);
     let (connection, _events, mut dials) = open_with(options);
     let server = async {
         loop {

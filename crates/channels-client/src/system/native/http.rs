@@ -114,7 +114,7 @@ impl HttpClient {
 
     /// Each part of the body restarts the timeout, so that large messages arrive on a slow link.
     async fn read_body(&self, body: Incoming, limit: Duration, note_progress: impl Fn()) -> Result<Vec<u8>, BoxError> {
-        let max_bytes = self.network.connect.socket.limits.max_message_bytes.saturating_mul(2);
+        let max_bytes = self.network.connect.socket.limits().max_message_bytes().saturating_mul(2);
         let mut body = Limited::new(body, max_bytes);
         let mut bytes = Vec::new();
         while let Some(frame) = timeout(limit, body.frame()).await? {

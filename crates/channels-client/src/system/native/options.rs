@@ -5,7 +5,8 @@ use std::io;
 use std::sync::Arc;
 
 use http::header::AUTHORIZATION;
-use wingbeat_client::{ConnectOptions, Io, take_credentials};
+use wingbeat_client::hooks::take_credentials;
+use wingbeat_client::{ConnectOptions, Io};
 
 use super::network::{Dialer, NetworkOptions};
 use crate::error::InvalidSocket;
@@ -20,7 +21,7 @@ impl ClientSocketOptions {
 
     /// Sets a function that opens the streams to the server, instead of a network connection. Such a stream can be a
     /// tunnel, or a [`duplex`](tokio::io::duplex) in a test. [`DialOptions`](wingbeat_client::DialOptions) then have no
-    /// effect: the function must provide TLS and proxies itself. It [may take 20 s](Self::timeout).
+    /// effect: the function must provide TLS and proxies itself. It [may take 20 s](Self::with_timeout).
     #[must_use]
     pub fn with_dialer<F, S>(self, dial: impl Fn() -> F + Send + Sync + 'static) -> Self
     where
