@@ -19,7 +19,7 @@ pub fn decoder(data: &[u8]) {
     let side = || Side::new(role, limits, config, deflate);
 
     let whole = side().feed([stream]);
-    assert!(whole.received.iter().all(|received| size(received) <= limits.max_message_bytes), "a message is too big");
+    assert!(whole.received.iter().all(|received| size(received) <= limits.max_message_bytes()), "a message is too big");
     for pieces in [stream.chunks(1).collect(), stream::cut(stream, sizes)] {
         let pieces: Vec<&[u8]> = pieces;
         assert_eq!(side().feed(pieces), whole);

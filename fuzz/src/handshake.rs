@@ -32,7 +32,7 @@ fn request(bytes: &[u8]) {
         Ok(Some((_, used))) => *used,
         Ok(None) | Err(_) => bytes.len(),
     };
-    assert!(bytes.len() < limits().max_bytes || !matches!(whole, Ok(None)), "an endless head is not waited for");
+    assert!(bytes.len() < limits().max_bytes() || !matches!(whole, Ok(None)), "an endless head is not waited for");
     // The parser must report the head as incomplete until its last byte has arrived.
     for at in 0..end {
         match (parse_head(&bytes[..at], limits()), &whole) {
@@ -95,7 +95,7 @@ fn response(bytes: &[u8]) {
     let uri = WebSocketUri::parse("ws://h/").expect("a good URI");
     let client = ClientHandshake::new(&uri, KEY, options.clone()).expect("good options");
     let whole = client.handle_input(bytes);
-    assert!(bytes.len() < limits().max_bytes || !matches!(whole, Ok(None)), "an endless head is not waited for");
+    assert!(bytes.len() < limits().max_bytes() || !matches!(whole, Ok(None)), "an endless head is not waited for");
     let end = match &whole {
         Ok(Some((_, used))) => *used,
         Ok(None) | Err(_) => bytes.len(),

@@ -62,10 +62,7 @@ impl Outage {
 
 /// The text of a cause for the log. An error of the application can quote a URL, so this masks each one.
 pub(crate) fn shown(cause: &dyn fmt::Display) -> String {
-    let text = cause.to_string();
-    let words: Vec<_> =
-        text.split(' ').map(|word| if word.contains("://") { redact::url(word) } else { word.to_owned() }).collect();
-    words.join(" ")
+    redact::urls_in(&cause.to_string())
 }
 
 /// The end of a connection as the cause of an outage.

@@ -120,8 +120,5 @@ impl OutageLog {
 
 /// The text of a cause for the log. An error of the application can quote a URL, so this masks each one.
 pub(crate) fn shown(cause: &dyn Display) -> String {
-    let text = cause.to_string();
-    let words: Vec<_> =
-        text.split(' ').map(|word| if word.contains("://") { redact::url(word) } else { word.to_owned() }).collect();
-    words.join(" ").chars().take(SHOWN_CHARACTERS).collect()
+    redact::urls_in(&cause.to_string()).chars().take(SHOWN_CHARACTERS).collect()
 }

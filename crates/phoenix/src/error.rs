@@ -99,8 +99,7 @@ impl PayloadError {
     }
 
     /// The payload of the error reply for the client that sent the wrong payload.
-    #[doc(hidden)]
-    pub fn explain(&self) -> impl serde::Serialize + use<> {
+    pub(crate) fn explain(&self) -> impl serde::Serialize + use<> {
         let Self::Json(error) = self else {
             return Explanation { reason: INVALID_PAYLOAD, field: None, message: self.to_string() };
         };

@@ -54,8 +54,12 @@ pub trait FromEvent: Sized {
     /// The event has no variant, or the payload does not match it.
     fn from_event(event: &Name<'_>, payload: PayloadRef<'_>) -> Result<Self, PayloadError>;
 
-    /// As [`from_event`](Self::from_event), for a type that would otherwise repeat the decoder's check.
-    #[doc(hidden)]
+    /// Converts one event, given what the server has already checked about its payload. Override this if your type
+    /// would otherwise repeat that check. Default: calls [`from_event`](Self::from_event).
+    ///
+    /// # Errors
+    ///
+    /// The same as `from_event`.
     #[inline]
     fn from_checked_event(event: &Name<'_>, payload: PayloadRef<'_>, _: PayloadCheck) -> Result<Self, PayloadError> {
         Self::from_event(event, payload)
@@ -63,7 +67,8 @@ pub trait FromEvent: Sized {
 
     /// Converts an event whose payload has not been checked to be JSON. If this returns `None`, the caller checks the
     /// payload and calls [`from_event`](Self::from_event), which accepts more payloads and explains its errors.
-    #[doc(hidden)]
+    ///
+    /// Override this only if your type parses the whole payload as JSON. Default: `None`.
     fn from_unchecked_event(_event: &str, _payload: &str) -> Option<Self> {
         None
     }

@@ -1,8 +1,17 @@
 //! The hooks for the other crates of Wingbeat. Applications must not use them: they may change in any release.
 
-pub use crate::readable::{MAX_DEPTH, PayloadCheck, check_readable};
+pub use crate::half_surrogate::{from_utf8, replace_half_surrogates};
+pub use crate::readable::{MAX_DEPTH, check_readable};
+pub use crate::reading::from_json;
 pub use crate::scan::{scan_array, scan_json, scan_object, scan_value};
-pub use crate::unchecked::UncheckedMessage;
+pub use crate::shorten::shorten;
+pub use crate::topic::TopicPattern;
+
+/// The payload of the error reply for the client that sent the wrong payload.
+#[must_use]
+pub fn explain(error: &crate::PayloadError) -> impl serde::Serialize + use<> {
+    error.explain()
+}
 
 /// A ref with this JSON text, which must be valid.
 #[inline]

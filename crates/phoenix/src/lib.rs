@@ -45,13 +45,12 @@ mod writing;
 
 pub use error::{DecodeError, EncodeError, PayloadError, RequirementError, VsnError};
 pub use event::{FromEvent, RawEvent};
-pub use half_surrogate::{from_utf8, replace_half_surrogates};
 pub use incoming::{Incoming, RawPayload};
 pub use message::{Message, MessageBuf, Name, Outgoing, events};
 pub use payload::{IntoPayload, Payload, PayloadRef};
-pub use reading::from_json;
+pub use readable::PayloadCheck;
 pub use reference::{Ref, RefBuf};
 pub use serializer::{ClientSerializer, Msgpack, Serializer, V1Json, V2Json};
-pub use shorten::shorten;
-pub use topic::{PatternError, Topic, TopicPattern};
+pub use topic::{PatternError, Topic};
+pub use unchecked::UncheckedMessage;
 pub use version::{Requirement, Version};

@@ -3,7 +3,7 @@
 use alloc::format;
 use alloc::string::String;
 
-use crate::from_json;
+use crate::reading::from_json;
 use crate::scan::scan_json;
 
 /// How deep a payload may be nested. MessagePack clients and many JSON parsers cannot read more than about 128 levels.
@@ -12,9 +12,9 @@ pub const MAX_DEPTH: usize = 100;
 /// The check that the payload of a push has passed in the decoder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PayloadCheck {
-    /// It is bytes or valid JSON, which may exceed the limits.
+    /// It is bytes or valid JSON, which some clients may be unable to read.
     Valid,
-    /// It is JSON that has passed the scan, so it needs no [`check_readable`].
+    /// It is JSON that every client can read: it is not nested too deeply, and no number is too large.
     Readable,
 }
 

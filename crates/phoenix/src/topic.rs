@@ -69,7 +69,7 @@ impl fmt::Display for Topic {
 /// The topics of a channel: an exact name, or a prefix that ends in `*`.
 ///
 /// ```
-/// use wingbeat_phoenix::TopicPattern;
+/// use wingbeat_phoenix::hooks::TopicPattern;
 ///
 /// let chats = TopicPattern::parse("chat:*")?;
 /// assert!(chats.matches("chat:1") && !chats.matches("user:1"));

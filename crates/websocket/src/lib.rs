@@ -53,13 +53,13 @@ pub mod hooks;
 
 pub use close::{CloseCode, CloseFrame, MAX_REASON_BYTES};
 pub use connection::{Connection, Role};
-pub use encoder::{encode_server_frame, encode_server_frame_with, encode_server_header};
+pub use encoder::encode_server_frame;
 pub use error::{ProtocolError, SendError};
 pub use fragment::{Fragment, ReceivedFragment};
 pub use limits::Limits;
 pub use message::{Message, MessageKind, OwnedMessage, Received};
 pub use opcode::Opcode;
-pub use raw_frame::{Direction, FrameFinder, RawFrame};
+pub use raw_frame::{Direction, RawFrame};
 
 /// The step of test loops that try every value. Miri is a thousand times slower, so it tries only some.
 #[cfg(test)]

@@ -28,23 +28,9 @@ impl From<MessageKind> for Opcode {
 }
 
 impl MessageKind {
-    /// The kind of message that a frame with this opcode starts. `None` for continuation and control frames.
+    /// The kind of the message whose first frame has this opcode, which must be `Text` or `Binary`.
     #[inline]
-    #[must_use]
-    pub const fn from_opcode(opcode: Opcode) -> Option<Self> {
-        match opcode {
-            Opcode::Text => Some(Self::Text),
-            Opcode::Binary => Some(Self::Binary),
-            Opcode::Continuation | Opcode::Close | Opcode::Ping | Opcode::Pong => None,
-        }
-    }
-}
-
-impl From<Opcode> for MessageKind {
-    /// Do not use this in new code: it returns `Binary` for every opcode except `Text`, even for a Ping. Use
-    /// [`MessageKind::from_opcode`].
-    #[inline]
-    fn from(opcode: Opcode) -> Self {
+    pub(crate) const fn of_first_frame(opcode: Opcode) -> Self {
         if let Opcode::Text = opcode { Self::Text } else { Self::Binary }
     }
 }
@@ -311,18 +297,5 @@ mod tests {
         assert_eq!((text.as_text(), text.is_text(), text.is_binary()), (Some("hi"), true, false));
         let binary = Message::Binary(b"hi");
         assert_eq!((binary.as_text(), binary.is_text(), binary.is_binary()), (None, false, true));
-    }
-
-    #[test]
-    fn only_text_and_binary_frames_start_a_message() {
-        for bits in 0..16 {
-            let Some(opcode) = Opcode::from_bits(bits) else { continue };
-            let expected = match opcode {
-                Opcode::Text => Some(MessageKind::Text),
-                Opcode::Binary => Some(MessageKind::Binary),
-                _ => None,
-            };
-            assert_eq!(MessageKind::from_opcode(opcode), expected, "{opcode:?}");
-        }
     }
 }

@@ -98,7 +98,7 @@ impl<'a> RawFrame<'a> {
 /// [`Connection`](crate::Connection).
 ///
 /// ```
-/// use wingbeat_websocket::FrameFinder;
+/// use wingbeat_websocket::hooks::FrameFinder;
 ///
 /// let mut payloads = Vec::new();
 /// let mut finder = FrameFinder::default();

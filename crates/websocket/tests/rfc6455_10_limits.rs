@@ -122,7 +122,7 @@ fn limits_can_change_between_messages() {
     let mut server = Connection::new(Role::Server, Limits::DEFAULT.with_max_message_bytes(10));
     assert_eq!(feed(&mut server, [&masked(FIN | BINARY, &[1; 10])[..]]).received, [binary(&[1; 10])]);
     server.set_limits(Limits::DEFAULT.with_max_message_bytes(5));
-    assert_eq!(server.limits().max_message_bytes, 5);
+    assert_eq!(server.limits().max_message_bytes(), 5);
     let outcome = feed(&mut server, [&masked(FIN | BINARY, &[1; 6])[..]]);
     assert_eq!(outcome.error, Some(ProtocolError::MessageTooBig { limit: 5 }));
 }
@@ -144,14 +144,11 @@ fn an_idle_connection_is_small_and_owns_no_heap() {
 #[test]
 fn a_frame_may_be_as_large_as_a_message_unless_it_has_its_own_limit() {
     const RAISED: Limits = Limits::DEFAULT.with_max_message_bytes(64 << 20);
-    let mut assigned = Limits::DEFAULT;
-    assigned.max_message_bytes = 64 << 20;
     let (message, frame) =
         (|limit| ProtocolError::MessageTooBig { limit }, |limit| ProtocolError::FrameTooBig { limit });
     for (limits, largest, error) in [
         (Limits::DEFAULT, 8 << 20, message(8 << 20)),
         (RAISED, 64 << 20, message(64 << 20)),
-        (assigned, 64 << 20, message(64 << 20)),
         (RAISED.with_max_frame_bytes(8 << 20), 8 << 20, frame(8 << 20)),
         (Limits::DEFAULT.with_max_frame_bytes(8 << 20).with_max_message_bytes(64 << 20), 8 << 20, frame(8 << 20)),
     ] {

@@ -4,8 +4,9 @@
 use http::{HeaderMap, HeaderValue};
 use wingbeat_websocket::handshake::{
     Answer, ClientHandshake, ClientOptions, HeadLimits, InvalidRequest, ResponseError, UpgradeRequest, WebSocketUri,
-    answer_faults, parse_head, parse_response_head, write_response_head,
+    parse_head, write_response_head,
 };
+use wingbeat_websocket::hooks::{answer_faults, parse_response_head};
 
 /// The key of RFC 6455 §1.3.
 const KEY: [u8; 16] = *b"the sample nonce";
@@ -315,7 +316,7 @@ fn ws_r7_l4_l5_limits_of_the_head() {
         assert_eq!(handshake("ws://h", options).unwrap().handle_input(&good).err(), error);
     }
     let limits = HeadLimits::DEFAULT;
-    let endless = [&good[..good.len() - 2], &b"X: y".repeat(limits.max_bytes)].concat();
+    let endless = [&good[..good.len() - 2], &b"X: y".repeat(limits.max_bytes())].concat();
     assert_eq!(offering().handle_input(&endless).err(), Some(ResponseError::TooLarge));
     for (count, error) in [(100, None), (101, Some(ResponseError::TooLarge))] {
         let many = head(&[], &vec!["X: y"; count - (GOOD.len() - 1)]);

@@ -7,6 +7,9 @@ use wingbeat_websocket::handshake::{
     HandshakeError, HeadError, HeadLimits, UpgradeRequest, may_complete_head, parse_head, write_response_head,
 };
 
+/// The default of `HeadLimits::with_max_headers`.
+const MAX_HEADERS: usize = 100;
+
 /// The request of RFC 6455 §1.3, as lines.
 const GOOD: [&str; 8] = [
     "GET /chat HTTP/1.1",
@@ -233,7 +236,7 @@ fn ws_s15_l4_l5_limits_of_the_head() {
         let without = head(&[], &["X: "]).len();
         head(&[], &[&format!("X: {}", "x".repeat(size - without))])
     };
-    for (size, fits) in [(limits.max_bytes - 1, true), (limits.max_bytes, true), (limits.max_bytes + 1, false)] {
+    for (size, fits) in [(limits.max_bytes() - 1, true), (limits.max_bytes(), true), (limits.max_bytes() + 1, false)] {
         let bytes = of_size(size);
         assert_eq!(bytes.len(), size);
         match parse_head(&bytes, limits) {
@@ -241,7 +244,7 @@ fn ws_s15_l4_l5_limits_of_the_head() {
             Err(error) => assert_eq!((fits, error, error.status().as_u16()), (false, HeadError::TooLarge, 431)),
             Ok(None) => panic!("{size}"),
         }
-        assert_eq!(parse_head(&bytes[..size - 1], limits).is_ok(), size <= limits.max_bytes);
+        assert_eq!(parse_head(&bytes[..size - 1], limits).is_ok(), size <= limits.max_bytes());
     }
     for (count, fits) in [(99, true), (100, true), (101, false)] {
         let lines = vec!["X: y"; count - (GOOD.len() - 1)];
@@ -276,10 +279,10 @@ fn ws_sec18_two_thousand_headers() {
 #[test]
 fn ws_sec17_a_head_byte_by_byte_is_parsed_once_a_line() {
     let limits = HeadLimits::DEFAULT;
-    let lines = vec!["X: y"; limits.max_headers - (GOOD.len() - 1)];
+    let lines = vec!["X: y"; MAX_HEADERS - (GOOD.len() - 1)];
     let head = head(&[], &lines);
     let parses: Vec<usize> = (0..head.len()).filter(|&at| may_complete_head(&head[at..=at])).collect();
-    assert_eq!(parses.len(), 1 + limits.max_headers + 1);
+    assert_eq!(parses.len(), 1 + MAX_HEADERS + 1);
     let (last, before) = parses.split_last().unwrap();
     for at in before {
         assert!(matches!(parse_head(&head[..=*at], limits), Ok(None)));

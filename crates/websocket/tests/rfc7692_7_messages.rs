@@ -238,7 +238,7 @@ fn ws_d20_the_limit_on_the_ratio_applies_only_to_large_messages() {
 
 #[test]
 fn ws_d20_a_blank_image_passes_up_to_the_limit_on_messages() {
-    let limit = Limits::DEFAULT.max_message_bytes;
+    let limit = Limits::DEFAULT.max_message_bytes();
     for (size, error) in [(800 * 600 * 4, None), (limit + 1, Some(ProtocolError::MessageTooBig { limit }))] {
         let bytes = masked(FIN | RSV1 | BINARY, &deflated(NO_TAKEOVER, &vec![0; size]));
         let outcome = outcome_with(Role::Server, DeflateConfig::DEFAULT, Limits::DEFAULT, &bytes);

@@ -17,6 +17,9 @@ use wingbeat_websocket::{CloseFrame, Connection, Limits, MessageKind, ProtocolEr
 use crate::peer::{self, BINARY, CLIENT, CLOSE, CONTINUATION, FIN, PING, TEXT};
 use crate::peer::{close_payload, feed, from, masked, outcome, plain, to};
 
+/// The default of `HeadLimits::with_max_headers`.
+const MAX_HEADERS: usize = 100;
+
 /// Proxies without support for WebSockets read the payload of frames as HTTP requests and cached the responses for all
 /// users (Huang et al., 2011; RFC 6455 §10.3). Masking prevents this: each frame has another key, and unmasked frames
 /// are refused.
@@ -82,7 +85,7 @@ fn ws_sec20_a_payload_is_the_callers_and_nothing_else() {
 fn ws_sec20_sec23_there_are_limits_by_default() {
     for role in [Role::Server, CLIENT] {
         let limits = Limits::default();
-        let frame = &to(role, FIN | BINARY, &vec![0; limits.max_message_bytes + 1])[..14];
+        let frame = &to(role, FIN | BINARY, &vec![0; limits.max_message_bytes() + 1])[..14];
         let error = feed(&mut Connection::new(role, limits), [frame]).error;
         assert_eq!(error, Some(ProtocolError::MessageTooBig { limit: 8 << 20 }));
         let mut connection = Connection::new(role, limits);
@@ -257,8 +260,8 @@ fn ws_sec5_sec17_a_head_in_pieces_is_looked_at_once_a_line() {
                 break;
             }
         }
-        assert!(parses <= limits.max_headers + 10, "{name}: {parses} times");
-        assert!(looked_at <= 20 * limits.max_bytes, "{name}: {looked_at} bytes");
+        assert!(parses <= MAX_HEADERS + 10, "{name}: {parses} times");
+        assert!(looked_at <= 20 * limits.max_bytes(), "{name}: {looked_at} bytes");
     }
 }
 

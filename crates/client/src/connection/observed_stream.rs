@@ -5,7 +5,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use wingbeat_websocket::{Direction, FrameFinder};
+use wingbeat_websocket::Direction;
+use wingbeat_websocket::hooks::FrameFinder;
 
 use super::event::{ObserverEvent, StreamId};
 use super::options::Observer;

@@ -10,7 +10,8 @@ use http::{StatusCode, Uri};
 use percent_encoding::percent_decode_str;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio_socks::tcp::Socks5Stream;
-use wingbeat_websocket::handshake::{HeadLimits, may_complete_head, parse_response_head};
+use wingbeat_websocket::handshake::{HeadLimits, may_complete_head};
+use wingbeat_websocket::hooks::parse_response_head;
 
 use super::stream::Io;
 use crate::error::{ConnectError, ProxyRefusal, Step};

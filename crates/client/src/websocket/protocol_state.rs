@@ -8,6 +8,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use wingbeat_websocket::deflate::{Compression, DeflateConfig};
+use wingbeat_websocket::hooks::DirectInput as _;
 use wingbeat_websocket::{CloseCode, CloseFrame, Connection, Message, Received};
 
 use super::buffer::{InputBuffer, OutputBuffer};

@@ -56,8 +56,8 @@ pub trait Serializer: Any + fmt::Debug + Send + Sync {
     fn decode_text<'a>(&self, text: &'a str, scratch: &'a mut Vec<u8>) -> Result<Message<'a>, DecodeError>;
 
     /// Reads a text frame without checking its payload; `None` if the serializer has no such fast path for this frame.
-    /// If the result passes its `check`, it must equal the message that [`decode_text`](Self::decode_text) returns.
-    #[doc(hidden)]
+    /// If the result passes its [`scan`](UncheckedMessage::scan), it must equal the message that
+    /// [`decode_text`](Self::decode_text) returns. Default: `None`.
     fn decode_unchecked<'a>(&self, _text: &'a str) -> Option<UncheckedMessage<'a>> {
         None
     }

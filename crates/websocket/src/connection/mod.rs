@@ -2,6 +2,7 @@
 
 #[cfg(feature = "deflate")]
 mod deflating;
+mod direct_input;
 mod incomplete;
 mod receiving;
 mod sending;
@@ -11,6 +12,8 @@ use alloc::boxed::Box;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
+pub use self::direct_input::DirectInput;
+pub use self::incomplete::IncompleteMessage;
 use self::streaming::StreamedMessage;
 use crate::assembler::Assembler;
 use crate::close::CloseFrame;
@@ -177,13 +180,6 @@ impl Connection {
             self.append_close(Some(&CloseFrame::new(error.close_code(), &error.to_string())), output);
         }
         self.abandon();
-    }
-
-    /// For `wingbeat-transport`: frees an incomplete message. Nothing more is read or written.
-    #[doc(hidden)]
-    pub fn abandon(&mut self) {
-        self.closing = ClosingState::Done;
-        self.heap = None;
     }
 
     fn append_close(&self, frame: Option<&CloseFrame>, output: &mut Vec<u8>) {

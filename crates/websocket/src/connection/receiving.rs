@@ -4,14 +4,14 @@ use alloc::borrow::Cow;
 use alloc::vec::Vec;
 use core::mem;
 
-use super::{ClosingState, Connection};
+use super::{ClosingState, Connection, DirectInput as _};
 use crate::assembler::{AssembledMessage, Assembler, AssemblyProgress};
 use crate::close::CloseFrame;
 use crate::encoder::encode_frame;
 use crate::error::ProtocolError;
 use crate::header::{self, Header, WholeFrame};
 use crate::mask::Unmasked;
-use crate::message::{Message, MessageKind, Received};
+use crate::message::{MessageKind, Received};
 use crate::opcode::Opcode;
 use crate::partial_frame::PartialFrame;
 
@@ -60,67 +60,6 @@ impl Connection {
         self.handle_input_lending(input, output, &mut |_| Vec::new())
     }
 
-    /// A faster [`handle_input`](Self::handle_input) for the most frequent case: a complete, uncompressed message of at
-    /// most 65,535 bytes from a client, in one frame that begins at offset `at` of `input`.
-    ///
-    /// Returns the message, the offset of its end, and all of `input`, in which the message is now unmasked. Returns
-    /// `None` in all other cases; then nothing was read, and `handle_input` must be called.
-    ///
-    /// # Errors
-    ///
-    /// A text message is not UTF-8. Call [`fail`](Self::fail), write the output, and close the TCP connection.
-    #[inline]
-    #[allow(clippy::type_complexity)]
-    pub fn handle_whole<'a>(
-        &mut self,
-        input: &'a mut [u8],
-        at: usize,
-    ) -> Result<Option<(Message<'a>, usize, &'a [u8])>, ProtocolError> {
-        let Some(frame) = input.get(at..).and_then(|input| WholeFrame::decode(input, self.role)) else {
-            return Ok(None);
-        };
-        if !self.may_be_whole() || !self.allows_whole(frame) {
-            return Ok(None);
-        }
-        let start = at + frame.header_bytes;
-        let end = start + frame.payload_bytes;
-        let (payload, input) = frame.mask.apply_within(input, start..end);
-        let message = match frame.kind {
-            MessageKind::Binary => Message::Binary(payload.bytes()),
-            MessageKind::Text => match payload.text() {
-                Some(text) => Message::Text(text),
-                None => return Err(self.record_failure(ProtocolError::InvalidUtf8)),
-            },
-        };
-        Ok(Some((message, end, input)))
-    }
-
-    /// Returns memory for the rest of a large frame, if one is incomplete. To save a copy, read from the socket into
-    /// this memory, then call [`handle_payload`](Self::handle_payload). If you read into another buffer, pass the bytes
-    /// to [`handle_input`](Self::handle_input). `lend` provides memory, as for
-    /// [`handle_input_lending`](Self::handle_input_lending).
-    pub fn payload_space(&mut self, lend: &mut dyn FnMut(usize) -> Vec<u8>) -> Option<&mut [u8]> {
-        self.heap.as_mut()?.message.as_mut()?.space(lend)
-    }
-
-    /// Call this after `count` bytes were read into the [`payload_space`](Self::payload_space). Returns the message
-    /// when it is complete.
-    ///
-    /// # Errors
-    ///
-    /// The peer broke the protocol. Call [`fail`](Self::fail), write the output, and close the TCP connection.
-    pub fn handle_payload(&mut self, count: usize) -> Result<Option<Received<'static>>, ProtocolError> {
-        let Some(assembler) = self.heap.as_mut().and_then(|heap| heap.message.as_mut()) else { return Ok(None) };
-        let progress = assembler.take_read(count).map_err(|error| self.record_failure(error))?;
-        let AssemblyProgress::Message = progress else { return Ok(None) };
-        let Some(assembler) = self.take_message() else { return Ok(None) };
-        match assembler.finish().map_err(|error| self.record_failure(error))? {
-            AssembledMessage::Whole(received) => Ok(Some(received)),
-            // This cannot occur, because `payload_space` returns no memory for a compressed message.
-            AssembledMessage::Deflated(..) => Ok(None),
-        }
-    }
-
     /// Whether a message in one frame may arrive now: no other message is incomplete, and the connection has neither
     /// failed nor received a Close.
     #[inline]
@@ -153,32 +92,9 @@ impl Connection {
         }
     }
 
-    /// Like [`handle_input`](Self::handle_input), but a large message that arrives in pieces is collected in memory
-    /// from `lend`. `lend` gets the needed size in bytes. It returns a buffer that is at least as long, with any
-    /// content, or an empty buffer.
-    ///
-    /// # Errors
-    ///
-    /// The peer broke the protocol or exceeded a limit. Call [`fail`](Self::fail), write the output, and close the TCP
-    /// connection.
-    #[inline(never)]
-    pub fn handle_input_lending<'a>(
-        &mut self,
-        input: &'a mut [u8],
-        output: &mut Vec<u8>,
-        lend: &mut dyn FnMut(usize) -> Vec<u8>,
-    ) -> Result<(usize, Option<Received<'a>>), ProtocolError> {
-        match self.closing {
-            ClosingState::Open | ClosingState::Sent => self
-                .receive(input, output, lend, Self::inflate_without_pool)
-                .map_err(|error| self.record_failure(error)),
-            ClosingState::Failed | ClosingState::Done => Ok((input.len(), None)),
-        }
-    }
-
     /// Never called: without the feature `deflate`, the header check refuses compressed frames.
     #[cfg(not(feature = "deflate"))]
-    fn inflate_without_pool(
+    pub(super) fn inflate_without_pool(
         &mut self,
         _kind: MessageKind,
         _message: &[u8],
@@ -190,21 +106,6 @@ impl Connection {
     #[inline]
     pub fn is_receiving(&self) -> bool {
         self.heap.as_ref().is_some_and(|heap| heap.message.is_some() || heap.streamed.is_some())
-    }
-
-    /// For the server and the client: whether no message is incomplete, and `input` begins with a whole Close frame.
-    #[doc(hidden)]
-    pub fn is_close_next(&self, input: &[u8]) -> bool {
-        !self.is_receiving()
-            && Header::decode(input, self.role, false).ok().flatten().is_some_and(|header| {
-                header.opcode == Opcode::Close && header.header_bytes + header.payload_bytes as usize <= input.len()
-            })
-    }
-
-    /// Whether a new message has begun since the last call, and is still incomplete. A caller with a clock can use this
-    /// to limit the time that one message may take.
-    pub fn take_begun(&mut self) -> bool {
-        self.heap.as_mut().is_some_and(|heap| heap.message.is_some() && core::mem::take(&mut heap.has_begun))
     }
 
     /// The same as [`is_receiving`](Self::is_receiving), but without messages that `handle_fragment` reads.
@@ -281,7 +182,10 @@ impl Connection {
                 let payload = &mut mem::take(&mut input)[header.header_bytes..][..payload_bytes];
                 let payload = header.mask.apply(payload);
                 if header.is_deflated {
-                    return Ok((frame_end, Some(inflate(self, header.opcode.into(), payload.bytes())?)));
+                    return Ok((
+                        frame_end,
+                        Some(inflate(self, MessageKind::of_first_frame(header.opcode), payload.bytes())?),
+                    ));
                 }
                 return Ok((frame_end, Some(self.receive_whole(header.opcode, payload, output)?)));
             }
@@ -345,7 +249,7 @@ impl Connection {
         let heap = self.heap.get_or_insert_default();
         let begin = || {
             heap.has_begun = true;
-            Assembler::new(header.opcode.into(), header.is_deflated)
+            Assembler::new(MessageKind::of_first_frame(header.opcode), header.is_deflated)
         };
         let assembler = heap.message.get_or_insert_with(begin);
         assembler.begin(PartialFrame::new(header, payload_bytes), &self.limits)

@@ -148,7 +148,7 @@ impl Connection {
         let limits = self.limits;
         if !self.is_streaming() {
             let streamed = StreamedMessage {
-                kind: header.opcode.into(),
+                kind: MessageKind::of_first_frame(header.opcode),
                 has_begun: false,
                 fragments: 0,
                 payload_bytes: 0,

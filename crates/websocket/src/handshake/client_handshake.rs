@@ -31,21 +31,16 @@ use crate::deflate::{DEFLATE_EXTENSION, DeflateConfig, DeflateParams};
 pub struct ClientOptions {
     /// Subprotocols to offer, in order of preference. Each must be a unique token (§4.1, item 10).
     pub subprotocols: Vec<String>,
-    /// Whether the handshake fails if the server chooses no subprotocol. Default: no, as in §4.1.
-    pub requires_subprotocol: bool,
-    /// Extensions to offer, each in the syntax of the Sec-WebSocket-Extensions header (§9.1).
-    pub extensions: Vec<String>,
+    pub(crate) requires_subprotocol: bool,
+    pub(crate) extensions: Vec<String>,
     /// Offers permessage-deflate before the other extensions, and checks the server's answer (RFC 7692). Default: no
     /// compression.
     #[cfg(feature = "deflate")]
     pub deflate: Option<DeflateConfig>,
-    /// The Origin header. Browsers must send one, other clients may (§4.1, item 8). It may be in
-    /// [`headers`](Self::headers) instead.
-    pub origin: Option<HeaderValue>,
+    pub(crate) origin: Option<HeaderValue>,
     /// Additional headers, such as Cookie and Authorization (§4.1, item 12).
     pub headers: HeaderMap,
-    /// Limits on the head of the response. Default: [`HeadLimits::DEFAULT`].
-    pub head_limits: HeadLimits,
+    pub(crate) head_limits: HeadLimits,
 }
 
 impl ClientOptions {
@@ -55,7 +50,7 @@ impl ClientOptions {
         Self { subprotocols: subprotocols.into_iter().map(Into::into).collect(), ..self }
     }
 
-    /// Sets whether the handshake fails if the server chooses no subprotocol.
+    /// Sets whether the handshake fails if the server chooses no subprotocol. Default: no, as in §4.1.
     #[must_use]
     pub fn with_requires_subprotocol(self, requires_subprotocol: bool) -> Self {
         Self { requires_subprotocol, ..self }
@@ -74,7 +69,8 @@ impl ClientOptions {
         Self { deflate: Some(deflate), ..self }
     }
 
-    /// Sends an Origin header.
+    /// Sends an Origin header. Browsers must send one, and other clients may (§4.1, item 8). It may be in
+    /// [`headers`](Self::headers) instead.
     #[must_use]
     pub fn with_origin(self, origin: HeaderValue) -> Self {
         Self { origin: Some(origin), ..self }
@@ -86,7 +82,7 @@ impl ClientOptions {
         Self { headers, ..self }
     }
 
-    /// Sets the limits on the head of the response.
+    /// Sets the limits on the head of the response. Default: [`HeadLimits::DEFAULT`].
     #[must_use]
     pub fn with_head_limits(self, head_limits: HeadLimits) -> Self {
         Self { head_limits, ..self }

@@ -10,34 +10,37 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Status
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HeadLimits {
-    /// Largest head, its blank line included, in bytes. Default: 16 KiB. Over it: 431.
-    pub max_bytes: usize,
-    /// The maximum number of header lines. Default: 100. Over it: 431.
-    pub max_headers: usize,
-    /// Longest request target, in bytes. Default: 8 KiB. Over it: 414.
-    pub max_target_bytes: usize,
+    pub(crate) max_bytes: usize,
+    pub(crate) max_headers: usize,
+    pub(crate) max_target_bytes: usize,
 }
 
 impl HeadLimits {
     /// 16 KiB, 100 headers, 8 KiB for the target.
     pub const DEFAULT: Self = Self { max_bytes: 16 << 10, max_headers: 100, max_target_bytes: 8 << 10 };
 
-    /// Sets the largest head, in bytes.
+    /// Sets the largest head, including its blank line, in bytes. Default: 16 KiB. A larger one fails with 431.
     #[must_use]
     pub const fn with_max_bytes(self, max_bytes: usize) -> Self {
         Self { max_bytes, ..self }
     }
 
-    /// Sets the maximum number of header lines.
+    /// Sets the maximum number of header lines. Default: 100. A head with more fails with 431.
     #[must_use]
     pub const fn with_max_headers(self, max_headers: usize) -> Self {
         Self { max_headers, ..self }
     }
 
-    /// Sets the longest request target, in bytes.
+    /// Sets the longest request target, in bytes. Default: 8 KiB. A longer one fails with 414.
     #[must_use]
     pub const fn with_max_target_bytes(self, max_target_bytes: usize) -> Self {
         Self { max_target_bytes, ..self }
+    }
+
+    /// The largest head, in bytes.
+    #[must_use]
+    pub const fn max_bytes(self) -> usize {
+        self.max_bytes
     }
 }
 

@@ -21,13 +21,13 @@
 //! # Ok::<_, Box<dyn std::error::Error>>(())
 //! ```
 
-mod answer;
+pub(crate) mod answer;
 mod client_handshake;
 mod error;
 mod extended_connect;
 mod extension;
 pub(crate) mod head;
-mod offers;
+pub(crate) mod offers;
 pub(crate) mod redact;
 mod request;
 pub(crate) mod secret_names;
@@ -41,13 +41,11 @@ use http::HeaderMap;
 use http::header::HeaderName;
 use sha1::{Digest, Sha1};
 
-pub use answer::answer_faults;
 pub use client_handshake::{Accepted, Answer, ClientHandshake, ClientOptions};
 pub use error::{HandshakeError, InvalidRequest, InvalidUri, ResponseError};
 pub use extended_connect::{ClientConnect, ConnectError, ConnectRequest, WEBSOCKET_PROTOCOL};
 pub use extension::Extension;
-pub use head::{HeadError, HeadLimits, may_complete_head, parse_head, parse_response_head, write_response_head};
-pub use offers::{offered_extensions, offered_subprotocols};
+pub use head::{HeadError, HeadLimits, may_complete_head, parse_head, write_response_head};
 pub use request::UpgradeRequest;
 pub use uri::WebSocketUri;
 

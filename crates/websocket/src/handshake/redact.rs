@@ -36,6 +36,13 @@ const PUBLIC_HEADERS: [&str; 14] = [
 /// A subprotocol that is longer than this is hidden, because it is more likely an access token than a name.
 const MAX_SUBPROTOCOL_BYTES: usize = 23;
 
+/// Applies [`url`] to each URL in `text`, such as an error of the application that quotes one.
+pub fn urls_in(text: &str) -> String {
+    let words: Vec<_> =
+        text.split(' ').map(|word| if word.contains("://") { url(word) } else { word.into() }).collect();
+    words.join(" ")
+}
+
 /// Hides the user, the password, the fragment and the query values of a URL or a path. `text` need not be a valid URL.
 pub fn url(text: &str) -> String {
     let (scheme, rest) = split_scheme(text);
