@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 use std::mem;
-use std::ops::Range;
 use std::sync::Arc;
 
 use tokio::sync::oneshot;
@@ -58,19 +57,18 @@ struct RecentEvent {
     channel: Option<ChannelId>,
     /// The frame's text before the payload.
     head: String,
-    /// The position of the event's name in `head`.
-    event: Range<usize>,
+    event: String,
     join_ref: Option<u64>,
 }
 
 impl RecentEvent {
-    fn remember(&mut self, text: &str, incoming: &Incoming<'_>, channel: ChannelId, join_ref: Option<u64>) {
-        let Some(head) = incoming.head(text) else { return };
-        let Some(event) = incoming.event_within(head) else { return };
+    fn remember(&mut self, incoming: &Incoming<'_>, channel: ChannelId, join_ref: Option<u64>) {
+        let Some(head) = incoming.head else { return };
         self.head.clear();
         self.head.push_str(head);
+        self.event.clear();
+        self.event.push_str(&incoming.event);
         self.channel = Some(channel);
-        self.event = event;
         self.join_ref = join_ref;
     }
 }
@@ -157,9 +155,8 @@ impl Dispatcher {
             && let Some(channel) = self.recent.channel
             && let Some(payload) = RawPayload::behind(&self.recent.head, text)
         {
-            let RecentEvent { head, event, join_ref, .. } = &self.recent;
+            let RecentEvent { event, join_ref, .. } = &self.recent;
             if let Some(entry) = self.channels.get_mut(&channel) {
-                let event = &head[event.clone()];
                 let join_ref = *join_ref;
                 let received = ReceivedEvent { event, payload, join_ref, is_early: false, position: None };
                 entry.listeners.handle_event(&received, &mut self.full_queues);
@@ -186,14 +183,12 @@ impl Dispatcher {
                 let channel = self.handle_message(&incoming, now);
                 // Cache only an ordinary event, which needs nothing but the listeners of its channel.
                 if let Some(channel) = channel
-                    && let Received::Text(text) = received
-                    && self.serializer.has_heads()
                     && incoming.message_ref.is_none()
                     && incoming.event != events::ASK
                     && !self.listeners.want_messages()
                     && !self.session.is_joining(channel)
                 {
-                    self.recent.remember(text, &incoming, channel, self.session.join_ref(channel));
+                    self.recent.remember(&incoming, channel, self.session.join_ref(channel));
                 }
             }
             Err(error) => {

@@ -3,7 +3,6 @@
 
 use alloc::borrow::Cow;
 use core::fmt;
-use core::ops::Range;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -27,32 +26,13 @@ pub struct Incoming<'a> {
     pub status: Option<Cow<'a, str>>,
     /// The payload; for a reply, its response.
     pub payload: RawPayload<'a>,
+    /// The text of the frame before the payload, if only a `]` follows the payload. A frame that starts with the same
+    /// head is the same message with another [payload](RawPayload::behind), so a client need not parse it. `None` for
+    /// replies, and if the serializer has no such fast path for this frame.
+    pub head: Option<&'a str>,
 }
 
 impl<'a> Incoming<'a> {
-    /// The part of `text` before the payload. `text` must be the frame that this message was read from.
-    ///
-    /// A client that receives many messages of one event can skip parsing this part: if the serializer [has
-    /// heads](crate::ClientSerializer::has_heads), a frame that starts with the same head is the same message, with
-    /// another [payload after it](RawPayload::behind). `None` for replies, and if the frame has more items after the
-    /// payload.
-    #[must_use]
-    pub fn head<'t>(&self, text: &'t str) -> Option<&'t str> {
-        let PayloadRepr::Json(payload) = self.payload.0 else { return None };
-        let at = offset_within(payload, text)?;
-        let is_last = at + payload.len() + 1 == text.len();
-        (is_last && self.status.is_none()).then(|| &text[..at])
-    }
-
-    /// The byte range of the event's name in a [`head`](Self::head), the text of a frame before its payload. `None` if
-    /// the name has escapes there.
-    #[must_use]
-    pub fn event_within(&self, head: &str) -> Option<Range<usize>> {
-        let at = offset_within(&self.event, head)?;
-        let end = at + self.event.len();
-        (end <= head.len()).then_some(at..end)
-    }
-
     /// Converts a decoded message. `None` if its topic or its event is not a string.
     pub(crate) fn from_message(message: Message<'a>) -> Option<Self> {
         Some(Self {
@@ -62,14 +42,9 @@ impl<'a> Incoming<'a> {
             event: message.event.into_text()?,
             status: None,
             payload: message.payload.into(),
+            head: None,
         })
     }
-}
-
-/// The offset of `part` in `whole`, if it is a slice of `whole`.
-pub(crate) fn offset_within(part: &str, whole: &str) -> Option<usize> {
-    let at = (part.as_ptr() as usize).checked_sub(whole.as_ptr() as usize)?;
-    (at + part.len() <= whole.len()).then_some(at)
 }
 
 /// The payload of a message from a server, unparsed and unchecked. Invalid JSON is an error only when the application
@@ -205,17 +180,16 @@ mod tests {
     #[test]
     fn frames_with_the_same_head_give_the_same_message() {
         let read = |text: &'static str| V2Json.read_text(text, Box::leak(Box::default())).unwrap();
-        for (text, head, event) in [
-            (r#"["1",null,"t","say",{"a":1}]"#, Some(r#"["1",null,"t","say","#), Some(15..18)),
-            (r#"[ null, null, "t", "say" , [1]]"#, Some(r#"[ null, null, "t", "say" , "#), Some(20..23)),
-            (r#"[null,null,"t","s\u0061y",{}]"#, Some(r#"[null,null,"t","s\u0061y","#), None),
-            (r#"[null,null,"t","say",{} ]"#, Some(r#"[null,null,"t","say","#), Some(16..19)),
-            (r#"[null, null,"t","say",{}] "#, None, None),
-            (r#"["1","2","t","phx_reply",{"response":{},"status":"ok"}]"#, None, None),
+        for (text, head) in [
+            (r#"["1",null,"t","say",{"a":1}]"#, Some(r#"["1",null,"t","say","#)),
+            (r#"[null,null,"t","say",{} ]"#, Some(r#"[null,null,"t","say","#)),
+            (r#"[null,null,"t","say",{},{}]"#, Some(r#"[null,null,"t","say","#)),
+            (r#"[ null, null, "t", "say" , {},{}]"#, None),
+            (r#"[null,null,"t","s\u0061y",{}]"#, None),
+            (r#"[null,null,"t","say",{}] "#, None),
+            (r#"["1","2","t","phx_reply",{"response":{},"status":"ok"}]"#, None),
         ] {
-            let incoming = read(text);
-            assert_eq!(incoming.head(text), head, "{text}");
-            assert_eq!(head.and_then(|head| incoming.event_within(&text[..head.len()])), event, "{text}");
+            assert_eq!(read(text).head, head, "{text}");
         }
         let head = r#"[null,null,"t","say","#;
         for (text, payload) in [

@@ -25,7 +25,6 @@ use serde::de::{self, DeserializeSeed, Deserializer, Error as _, Visitor};
 use serde_json::Error;
 
 use crate::half_surrogate::replace_half_surrogates;
-use crate::incoming::offset_within;
 use crate::shorten::shorten;
 
 /// Parses JSON like `serde_json::from_str`, but also accepts text that was cut within an emoji. Browsers write the rest
@@ -303,6 +302,12 @@ impl<'a, 'm, A: de::MapAccess<'m>> de::MapAccess<'a> for RepairingAccess<'a, 'm,
     fn size_hint(&self) -> Option<usize> {
         self.inner.size_hint()
     }
+}
+
+/// The offset of `part` in `whole`, if it is a slice of `whole`. serde passes a borrowed string without its position.
+fn offset_within(part: &str, whole: &str) -> Option<usize> {
+    let at = (part.as_ptr() as usize).checked_sub(whole.as_ptr() as usize)?;
+    (at + part.len() <= whole.len()).then_some(at)
 }
 
 #[cfg(test)]

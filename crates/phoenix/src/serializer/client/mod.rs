@@ -53,12 +53,6 @@ pub trait ClientSerializer: Any + fmt::Debug + Send + Sync {
     /// The protocol cannot express the message; [`EncodeError`] says why. Nothing is appended.
     fn write(&self, message: &Message<'_>, output: &mut Vec<u8>) -> Result<(), EncodeError>;
 
-    /// Whether a text frame ends with its payload and one more byte, so that frames with the same start differ only in
-    /// their payload. A client can then parse the start once, see [`Incoming::head`]. Default: no.
-    fn has_heads(&self) -> bool {
-        false
-    }
-
     /// Whether `message` must be sent as a binary frame. Default: only if its payload is bytes.
     fn writes_binary(&self, message: &Message<'_>) -> bool {
         message.payload.is_binary()

@@ -42,6 +42,7 @@ fn without_refs<'a>(topic: &'a str, event: &'a str, payload: &'a [u8]) -> Incomi
         event: Cow::Borrowed(event),
         status: None,
         payload: PayloadRef::Binary(payload).into(),
+        head: None,
     }
 }
 

@@ -24,10 +24,6 @@ impl ClientSerializer for V2Json {
         v2_binary::read(bytes)
     }
 
-    fn has_heads(&self) -> bool {
-        true
-    }
-
     fn write(&self, message: &Message<'_>, output: &mut Vec<u8>) -> Result<(), EncodeError> {
         let payload = match message.payload {
             PayloadRef::Binary(bytes) => return v2_binary::write(message, bytes, output),
@@ -70,6 +66,7 @@ fn read_plain(text: &str) -> Option<Incoming<'_>> {
         event: Cow::Borrowed(event),
         status: status.map(Cow::Borrowed),
         payload: RawPayload::from_text(payload),
+        head: status.is_none().then(|| &text[..text.len() - rest.len()]),
     })
 }
 
