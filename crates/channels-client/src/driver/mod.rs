@@ -9,6 +9,8 @@
 
 mod commands;
 mod credentials;
+mod output;
+mod progress;
 
 use std::mem;
 use std::sync::Arc;
@@ -19,27 +21,24 @@ use futures_util::future::OptionFuture;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::{oneshot, watch};
 use wingbeat_base::grace_period::MIN_GRACE;
-use wingbeat_phoenix::{Name, Payload, RefBuf};
-use wingbeat_websocket::{CloseCode, Message};
+use wingbeat_phoenix::Payload;
+use wingbeat_websocket::CloseCode;
 
+use self::progress::DriverConnection;
 use crate::address::SocketUrl;
-use crate::connection::{ConnectFuture, Connection};
 use crate::credential_source::CredentialSource;
 use crate::credentials::ConnectCredentials;
-use crate::dispatcher::{Dispatcher, MAX_KEPT_BYTES};
+use crate::dispatcher::Dispatcher;
 use crate::error::{PushError, SocketError};
 use crate::inbox::{DriverCommand, Inbox};
 use crate::options::{ClientSocketOptions, Transport};
-use crate::outage::{Outage, shown};
+use crate::outage::Outage;
 use crate::param_source::ParamSource;
-use crate::questions::HandlerAnswer;
-use crate::retry_after;
 use crate::session::{
-    ChannelId, ChannelRenewal, Fallback, Hint, OutgoingMessage, ProtocolSession, SessionAction, SessionPolicy,
-    TokenCall, USER_CHANGED,
+    ChannelId, ChannelRenewal, Fallback, Hint, ProtocolSession, SessionAction, SessionPolicy, TokenCall, USER_CHANGED,
 };
 use crate::state::{ChannelState, ConnectionEnd, SocketState};
-use crate::system::{BoxFuture, Hints, Instant, Timer, now, random_seed, sleep};
+use crate::system::{BoxFuture, Hints, Timer, now, random_seed, sleep};
 use crate::visible_states::VisibleStates;
 
 /// How many closing connections may still send their output in the background after a new connection has replaced them.
@@ -96,31 +95,6 @@ pub(crate) struct SocketDriver {
 
 /// The channel, the number of its attempt to join, and the payload that the application's function has returned.
 type ResolvedJoinPayload = (ChannelId, u64, Result<Payload, PushError>);
-
-enum DriverConnection {
-    Down,
-    /// The driver waits for the application's params.
-    Asking {
-        credentials: BoxFuture<'static, Result<ConnectCredentials, SocketError>>,
-        call: TokenCall,
-        by_long_poll: bool,
-    },
-    Opening(ConnectFuture),
-    Open(Connection),
-}
-
-enum ConnectionProgress {
-    /// The application has provided its params, so the driver can connect.
-    Asked {
-        credentials: ConnectCredentials,
-        call: TokenCall,
-        by_long_poll: bool,
-    },
-    Opened(Result<Connection, SocketError>),
-    /// Messages have arrived, and wait in the connection.
-    Received,
-    Ended,
-}
 
 impl SocketDriver {
     pub(crate) fn new(
@@ -282,160 +256,6 @@ impl SocketDriver {
         }
     }
 
-    /// Leaves `progress` for the next poll of the connection, because a command has come during this one. Another thread
-    /// may have sent that command first, and then caused the event.
-    fn postpone(&mut self, progress: ConnectionProgress) {
-        match progress {
-            ConnectionProgress::Opened(result) => {
-                self.connection = DriverConnection::Opening(Box::pin(std::future::ready(result)));
-            }
-            // The connection reports its end again.
-            ConnectionProgress::Ended => {}
-            // The first calls no callback, and the second begins with the waiting commands.
-            ConnectionProgress::Asked { .. } | ConnectionProgress::Received => self.handle_progress(progress),
-        }
-    }
-
-    fn handle_progress(&mut self, progress: ConnectionProgress) {
-        let now = now();
-        match progress {
-            ConnectionProgress::Received => self.handle_input(now),
-            ConnectionProgress::Asked { mut credentials, call, by_long_poll } => {
-                let session = &mut self.dispatcher.session;
-                session.handle_login_fetched(call);
-                let login = &mut session.login;
-                login.has_token = credentials.has_token();
-                let may_get_token = session.policy.can_renew && credentials.has_place_for_token();
-                credentials.asks_for_refusal = (login.has_token || may_get_token) && login.asks_for_refusal;
-                let connecting =
-                    Connection::open(self.address.clone(), self.options.clone(), credentials, by_long_poll);
-                self.connection = DriverConnection::Opening(connecting);
-                self.dispatcher.session.handle_dialing(now);
-            }
-            ConnectionProgress::Opened(Ok(connection)) => {
-                if self.dispatcher.session.retry_websocket(now) {
-                    self.connection = DriverConnection::Down;
-                    return;
-                }
-                tracing::debug!("connected");
-                let needs_heartbeat = connection.needs_heartbeat();
-                self.connection = DriverConnection::Open(connection);
-                self.dispatcher.session.handle_open(needs_heartbeat, now);
-                self.publish_states(false);
-                self.dispatcher.listeners.handle_open();
-            }
-            ConnectionProgress::Opened(Err(error)) => {
-                self.connection = DriverConnection::Down;
-                tracing::debug!(error = shown(&error).as_str(), "no connection");
-                self.dispatcher.report(&error);
-                self.dispatcher.session.note_retry_after(retry_after::of_error(&error));
-                self.dispatcher.session.login.status = error.status();
-                self.dispatcher.session.failure = Some(Arc::new(error));
-                self.handle_end(ConnectionEnd { code: CloseCode::ABNORMAL, reason: String::new() }, now);
-            }
-            ConnectionProgress::Ended => {
-                let DriverConnection::Open(connection) = mem::replace(&mut self.connection, DriverConnection::Down)
-                else {
-                    return;
-                };
-                self.dispatcher.session.note_retry_after(connection.retry_after());
-                let end = connection.outcome();
-                let was_wanted = self.dispatcher.session.state() != SocketState::Disconnected;
-                self.handle_end(end.clone(), now);
-                if was_wanted {
-                    self.dispatcher.handle_loss(end);
-                }
-            }
-        }
-    }
-
-    /// Dispatches the received messages, until one of them fills a queue of events.
-    fn handle_input(&mut self, now: Instant) {
-        self.dispatcher.session.note_heard(now);
-        self.run_commands();
-        while let DriverConnection::Open(connection) = &mut self.connection
-            && self.pause.is_none()
-            && let Some(received) = connection.take_received()
-        {
-            self.dispatcher.handle_received(&received, now);
-            // Actions run before the next message, so the application sees everything in order.
-            if self.dispatcher.session.has_actions() {
-                self.run_actions();
-            }
-            if !self.dispatcher.full_queues.is_empty() {
-                self.pause_for_full_queues();
-            }
-            if self.inbox.has_news() {
-                self.run_commands();
-            }
-        }
-        self.dispatcher.forget_recent();
-    }
-
-    /// Sets `pause`, so that the task reads no more messages until the full queues of events have space. Does not
-    /// block.
-    fn pause_for_full_queues(&mut self) {
-        let queues = mem::take(&mut self.dispatcher.full_queues);
-        if matches!(&self.connection, DriverConnection::Open(connection) if connection.can_pause()) {
-            self.pause = Some(Box::pin(async move {
-                // Wait for all queues at the same time. `count` only drives the futures to their end.
-                queues.iter().map(|queue| queue.space()).collect::<FuturesUnordered<_>>().count().await;
-            }));
-        }
-    }
-
-    /// Tells `ProtocolSession` about the signs of a live server other than complete messages: how much output the
-    /// server has read, and when a part of a long-poll response last arrived.
-    fn report_connection(&mut self) {
-        let session = &mut self.dispatcher.session;
-        // While the client has paused reading, it cannot receive anything. Count the pause as input, so that the server
-        // is not taken for dead.
-        if self.pause.is_some() {
-            session.note_heard(now());
-        }
-        if let DriverConnection::Open(connection) = &self.connection {
-            let waiting = connection.waiting_bytes();
-            session.note_backlog(self.queued_bytes.saturating_sub(waiting as u64), waiting);
-            session.note_progress(connection.progress_at());
-        }
-    }
-
-    /// Whether the handlers that answer the server's questions must pause until the server has read more output.
-    ///
-    /// They pause when the output is half full, which leaves space for pushes: a push cannot wait, and its failure
-    /// makes the channel join again. They do not pause while the task waits for the application to read a full `Events`
-    /// stream, because the code that reads the stream may itself wait for a handler.
-    fn must_answers_wait(&self) -> bool {
-        if self.pause.is_some() {
-            return false;
-        }
-        let DriverConnection::Open(connection) = &self.connection else { return false };
-        !self.dispatcher.handlers.is_empty() && connection.waiting_bytes() > self.options.max_buffered_bytes / 2
-    }
-
-    fn handle_answer(&mut self, answer: HandlerAnswer) {
-        self.dispatcher.send_answer(answer);
-        self.run_actions();
-        // Do not count the answer to a question against `MAX_EXCESS_BYTES`, however large it is: its handler has
-        // already waited for space in the output.
-        self.excess_bytes = 0;
-    }
-
-    /// Call this before a leave or a disconnect. The application may have answered a question just before, and the
-    /// task has not polled that handler since.
-    fn send_ready_answers(&mut self, channel: Option<ChannelId>) {
-        for answer in self.dispatcher.handlers.take_ready(channel) {
-            self.handle_answer(answer);
-        }
-    }
-
-    fn handle_end(&mut self, closed: ConnectionEnd, now: Instant) {
-        tracing::debug!(code = closed.code.value(), reason = closed.reason, "closed");
-        self.dispatcher.session.handle_closed(closed.code, now);
-        self.publish_states(false);
-        self.dispatcher.listeners.handle_close(&closed);
-    }
-
     /// Carries out all actions that `ProtocolSession` has queued, such as sending a message or calling a callback.
     fn run_actions(&mut self) {
         loop {
@@ -504,41 +324,6 @@ impl SocketDriver {
     fn is_idle(&self) -> bool {
         self.dispatcher.session.is_idle() && self.released.is_empty()
     }
-
-    fn send(&mut self, outgoing: &OutgoingMessage) -> Result<(), PushError> {
-        let DriverConnection::Open(connection) = &mut self.connection else { return Err(PushError::Disconnected) };
-        let join_ref = outgoing.join_ref.map_or_else(RefBuf::default, RefBuf::from_number);
-        let message_ref = RefBuf::from_number(outgoing.message_ref);
-        let message = wingbeat_phoenix::Message {
-            join_ref: join_ref.as_ref(),
-            message_ref: message_ref.as_ref(),
-            topic: Name::from(outgoing.topic.as_str()),
-            event: Name::from(&*outgoing.event),
-            payload: outgoing.payload.borrow(),
-        };
-        self.output.clear();
-        self.output.shrink_to(MAX_KEPT_BYTES);
-        self.dispatcher.serializer.write(&message, &mut self.output)?;
-        let frame = match std::str::from_utf8(&self.output) {
-            Ok(text) if !self.dispatcher.serializer.writes_binary(&message) => Message::Text(text),
-            _ => Message::Binary(&self.output),
-        };
-        let before = connection.waiting_bytes();
-        let bytes = self.output.len();
-        let session = &mut self.dispatcher.session;
-        // An empty output accepts a message of any size. A full one refuses only pushes; see `MAX_EXCESS_BYTES`.
-        if before == 0 || before.saturating_add(bytes) <= self.options.max_buffered_bytes {
-            self.excess_bytes = 0;
-        } else if session.is_push(outgoing.message_ref) {
-            return Err(PushError::BufferFull);
-        } else {
-            self.excess_bytes = self.excess_bytes.saturating_add(bytes);
-        }
-        connection.feed(frame)?;
-        session.note_output(outgoing.message_ref, bytes, now());
-        self.queued_bytes += connection.waiting_bytes().saturating_sub(before) as u64;
-        Ok(())
-    }
 }
 
 /// Ends all waiting calls of the application, and makes later calls fail. This matters if the task ends early: because
@@ -549,26 +334,5 @@ impl Drop for SocketDriver {
         self.inbox.close();
         self.inbox.with_states(|states| *states = VisibleStates::new(SocketState::Disconnected));
         self.inbox.take(&mut Vec::new());
-    }
-}
-
-impl DriverConnection {
-    /// Waits for the next event of the connection. Cancel-safe.
-    async fn progress(&mut self) -> ConnectionProgress {
-        match self {
-            Self::Down => std::future::pending().await,
-            Self::Asking { credentials, call, by_long_poll } => match credentials.await {
-                Ok(credentials) => ConnectionProgress::Asked { credentials, call: *call, by_long_poll: *by_long_poll },
-                Err(error) => ConnectionProgress::Opened(Err(error)),
-            },
-            Self::Opening(connecting) => ConnectionProgress::Opened(connecting.await),
-            Self::Open(connection) => {
-                if connection.ready().await {
-                    ConnectionProgress::Received
-                } else {
-                    ConnectionProgress::Ended
-                }
-            }
-        }
     }
 }
