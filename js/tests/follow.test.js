@@ -151,7 +151,7 @@ test("a silent stream is replaced, and its late events are dropped", async () =>
   assert.deepEqual([run.texts, run.tokens[1]], [[], "t1"]);
 });
 
-test("a slow event and the comments of an older server are no silence", async () => {
+test("a slow event and blocks without data are no silence", async () => {
   const run = await new Run().start();
   for (const piece of [":\n\n", "id: 1\n\n", ...said("slow"), "\n"]) {
     await pass(34_000);

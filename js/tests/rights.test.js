@@ -83,7 +83,7 @@ test("a refusal of Phoenix or a fixed token causes no renewal", () => {
 for (const { cause, status = "ok", response = MISSING, give = async () => ({}), calls } of [
   { cause: "lacks a right", calls: [2, 16] },
   { cause: "lacks a right and cannot renew", status: "error", calls: [16, 16] },
-  { cause: "has expired tokens", response: { reason: "token has expired" }, calls: [1, 61] },
+  { cause: "has expired tokens", response: { reason: "token has expired", stale: "token" }, calls: [1, 61] },
   { cause: "is one too many", response: { reason: "too many channels joined" }, calls: [1, 35] },
   { cause: "gets no token", give: () => Promise.reject(new Error("403")), calls: [1, 35] },
 ]) {
@@ -120,15 +120,6 @@ test("a slow join shares a renewal that has ended, and a later join's renewal wa
   latest().reply("error", MISSING);
   refuse("b");
   assert.deepEqual(latest().sent.map((message) => message[2]), ["a", "phoenix", "a", "slow", "b", "phoenix", "b"]);
-});
-
-test("the reason of an earlier release also says that the socket's token is stale", () => {
-  const response = { ...MISSING, reason: "missing the right join in a: the token is revoked for this topic" };
-  connected({ authToken: () => "t" }).channel("a").join();
-  for (const status of ["error", "ok", "error"]) latest().reply(status, response);
-  mock.timers.tick(4000);
-  latest().reply("error", response);
-  assert.deepEqual(latest().events, ["phx_join", "reauth", "phx_join", "phx_join", "reauth"]);
 });
 
 test("reauth also renews the channels that have a token, if the server offers that", () => {
@@ -178,7 +169,7 @@ test("a function that fails with the argument is next called without it", () => 
   latest().open();
   assert.deepEqual(argumentsOf(handleError), ["reauth_error"], "the renewal is not forgotten");
   socket.channel("a", give).join();
-  latest().reply("error", { reason: "token has expired" });
+  latest().reply("error", { reason: "token has expired", stale: "token" });
   for (const ms of [1000, 2000]) mock.timers.tick(ms);
   assert.deepEqual(latest().events, ["phx_join", "phx_join"]);
 });

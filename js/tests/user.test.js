@@ -141,7 +141,7 @@ test("a cached token does not take the place of the newest one", () => {
   assert.deepEqual(users(), ["bob", "cleo"]);
 });
 
-test("an invalid token and an earlier release of the server keep the connection", () => {
+test("an invalid token and credentials without an id keep the connection", () => {
   for (const refusal of [REFUSALS.expired, { reason: "reauth needs credentials with the id of this socket" }]) {
     const { socket, seen } = logIn(["bob", "cleo"]);
     socket.reauth();

@@ -109,7 +109,7 @@ class Follower {
     throw new Error("the server has ended the stream");
   }
 
-  /** Servers up to `01ed9062` also send blocks without data, and without an id. @param {Record<string, string>} block */
+  /** A block may have no data, or no id. @param {Record<string, string>} block */
   handleBlock({ data, event, id, retry }) {
     // A block with an event name concerns the stream itself, such as a keep-alive.
     const message = data && !event && JSON.parse(data);

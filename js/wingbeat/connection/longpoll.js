@@ -43,10 +43,7 @@ const MAX_UPLOAD_MS = 300_000;
 const RETRY_DELAYS = [100, 500, 2000];
 /** The query param with the number of messages received. Its prefix avoids a clash with the application's params. */
 const CURSOR = "_wingbeat_cursor";
-/**
- * The query param that asks the server to send binary messages as `{binary: base64}`. Without it, the server sends
- * plain base64 strings, which this client expects in the release `1d4bedf9`.
- */
+/** The query param that asks for binary messages as `{binary: base64}`, because text and plain base64 can look alike. */
 const BINARY = "_wingbeat_binary";
 /** The query param that asks the server to allow credentials. A preflight has no other sign that they will be sent. */
 const CREDENTIALS = "_wingbeat_credentials";

@@ -19,7 +19,7 @@
  */
 export function refusalKind(response) {
   if (response?.other_user === true) return "other user";
-  const stale = response?.stale || staleIn(response?.reason);
+  const stale = response?.stale;
   if (response?.right === "join") {
     if (!stale) return "no right";
     return stale === "socket" ? "revoked socket" : "revoked token";
@@ -36,10 +36,4 @@ export function refusalKind(response) {
  */
 export function isTemporary(response) {
   return typeof response?.retry_after_ms === "number" || /^reauth (timeout|crashed)$/.test(response?.reason);
-}
-
-/** Servers up to 0.1.1 name the stale token only in the reason. @param {any} reason */
-function staleIn(reason) {
-  if (/revoked for this topic$/.test(reason)) return "socket";
-  return /^token (is|has) /.test(reason) ? "token" : undefined;
 }

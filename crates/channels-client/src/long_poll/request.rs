@@ -16,8 +16,8 @@ use crate::system::{HttpClient, HttpPost, HttpResponse, Instant, now, random_see
 /// The query param that tells the server how many messages the client has received. Its prefix avoids a clash with the
 /// application's params.
 const CURSOR: &str = "_wingbeat_cursor";
-/// Tells a Wingbeat server that this client expects binary messages as `{"binary": "<base64>"}`. Without it, the server
-/// uses the older format, in which text and base64 look alike.
+/// Asks a Wingbeat server for binary messages as objects, `{"binary": "<base64>"}`, because text and plain base64 can
+/// look alike.
 const BINARY: &str = "_wingbeat_binary=object";
 /// Keeps the URLs of different sessions apart for caches, if they do not have the session's token.
 const NONCE: &str = "_wingbeat_nonce";

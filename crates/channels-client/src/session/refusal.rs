@@ -37,10 +37,7 @@ impl RefusalKind {
         }
         let reason = response["reason"].as_str().unwrap_or_default();
         // `right` names the right that is missing, and `stale` the token that the client should replace.
-        let stale = match response["stale"].as_str() {
-            None | Some("") => stale_in(reason),
-            named => named,
-        };
+        let stale = response["stale"].as_str().filter(|name| !name.is_empty());
         match (response["right"].as_str(), stale) {
             (Some("join"), None) => Self::NoRight,
             (Some("join"), Some("socket")) => Self::RevokedSocket,
@@ -60,23 +57,12 @@ pub(super) fn temporary_delay(error: &PushError) -> Option<Duration> {
     retry_after::of_refusal(error).or(has_check_failed.then_some(Duration::ZERO))
 }
 
-/// Releases of the server up to 0.1.1 name the stale token only in the reason.
-fn stale_in(reason: &str) -> Option<&'static str> {
-    if reason.ends_with("revoked for this topic") {
-        Some("socket")
-    } else if reason.starts_with("token is ") || reason.starts_with("token has ") {
-        Some("token")
-    } else {
-        None
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_has_its_kind_from_its_fields_and_else_from_the_reason_of_an_earlier_release() {
+    fn a_refusal_has_its_kind_from_its_fields() {
         let cases = include_str!("../../../../js/tests/refusal_kinds.json");
         for (kind, response) in serde_json::from_str::<Vec<(String, Value)>>(cases).unwrap() {
             let found = format!("{:?}", RefusalKind::read(&response));
