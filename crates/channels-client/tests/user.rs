@@ -186,7 +186,7 @@ async fn a_cached_token_does_not_take_the_place_of_the_newest_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_invalid_token_and_an_earlier_release_of_the_server_keep_the_connection() {
+async fn an_invalid_token_and_credentials_without_an_id_keep_the_connection() {
     for refusal in [refusal("expired"), json!({ "reason": "reauth needs credentials with the id of this socket" })] {
         let (application, _server, mut bob) = Application::log_in(&["bob", "cleo"]).await;
         ask(&mut bob, 1000).await;
