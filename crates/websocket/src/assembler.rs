@@ -99,7 +99,7 @@ impl Assembler {
     ) -> Result<(AssemblyProgress, &'a mut [u8]), ProtocolError> {
         let Some(frame) = &mut self.frame else { return Ok((AssemblyProgress::Fragment, input)) };
         let (piece, rest) = frame.take(input);
-        let needed = self.payload.len() + piece.bytes().len();
+        let needed = self.payload.len() + piece.len();
         let remaining_bytes = frame.remaining_bytes();
         if needed > self.payload.capacity() {
             self.grow(needed.saturating_add(trusted_bytes(needed, remaining_bytes)), lend);

@@ -43,7 +43,6 @@ mod opcode;
 mod partial_frame;
 mod raw_frame;
 mod utf8;
-mod utf8_check;
 
 #[cfg(feature = "deflate")]
 pub mod deflate;

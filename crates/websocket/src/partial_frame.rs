@@ -2,7 +2,7 @@
 //! rotates the masking key.
 
 use crate::header::Header;
-use crate::mask::{Mask, Unmasked};
+use crate::mask::Mask;
 
 /// The rest of a data frame whose payload arrives in several pieces.
 #[derive(Clone, Copy, Debug)]
@@ -26,13 +26,13 @@ impl PartialFrame {
 
     /// Takes as much of the payload as is available at the start of `input`, and unmasks it in place. Returns this
     /// piece and the rest of the input.
-    pub(crate) fn take<'a>(&mut self, input: &'a mut [u8]) -> (Unmasked<'a>, &'a mut [u8]) {
+    pub(crate) fn take<'a>(&mut self, input: &'a mut [u8]) -> (&'a [u8], &'a mut [u8]) {
         self.take_at_most(usize::MAX, input)
     }
 
     /// The same as [`take`](Self::take), but takes at most `most` bytes.
     #[inline]
-    pub(crate) fn take_at_most<'a>(&mut self, most: usize, input: &'a mut [u8]) -> (Unmasked<'a>, &'a mut [u8]) {
+    pub(crate) fn take_at_most<'a>(&mut self, most: usize, input: &'a mut [u8]) -> (&'a [u8], &'a mut [u8]) {
         let (piece, rest) = input.split_at_mut(self.remaining_bytes.min(input.len()).min(most));
         self.remaining_bytes -= piece.len();
         (self.mask.apply_piece(piece), rest)

@@ -188,7 +188,7 @@ impl FrameFinder {
             let (head, behind) = input.split_at_mut(header_bytes);
             let payload = &mut behind[..payload_bytes as usize];
             head[header_bytes - key.len()..].fill(0);
-            let payload = Mask::new(key).apply(payload).bytes();
+            let payload = Mask::new(key).apply(payload);
             report(RawFrame::new(header, &payload[..payload.len().min(self.max_payload_bytes)]));
             return Some(header_bytes + payload.len());
         }

@@ -5,9 +5,22 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::mask::Unmasked;
 use crate::partial_frame::PartialFrame;
-pub(crate) use crate::utf8_check::check;
+
+/// Returns the bytes as text, or `None` if they are not UTF-8.
+#[inline]
+pub(crate) fn check(bytes: &[u8]) -> Option<&str> {
+    simdutf8::basic::from_utf8(bytes).ok()
+}
+
+/// The same as [`check`], but takes ownership of the bytes. `String::from_utf8` would check them without SIMD.
+#[cfg(feature = "deflate")]
+pub(crate) fn into_string(bytes: Vec<u8>) -> Option<String> {
+    let count = bytes.len();
+    let mut payload = PayloadBuffer { bytes, ..PayloadBuffer::new(true) };
+    payload.take(count).ok()?;
+    payload.into_text().ok()
+}
 
 /// The error for text that is not UTF-8, and that no further bytes can make valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,8 +104,8 @@ impl PartialCharacter {
 
 /// The payload of an incomplete message. Text is checked as it arrives.
 ///
-/// The conversion to a `String` is `unsafe`, to save a second check of the whole text, which would double the time for
-/// a message of 1 MiB.
+/// The conversion to a `String` is `unsafe`, because `String::from_utf8` would check the whole text again, without
+/// SIMD. For 1 MiB that is not ASCII, that takes about as long as the whole echo of such a message.
 #[derive(Debug)]
 pub(crate) struct PayloadBuffer {
     /// The payload is `bytes[..len]`. The next bytes can be read into the part after it.
@@ -121,14 +134,13 @@ impl PayloadBuffer {
         self.bytes.capacity()
     }
 
-    /// Appends a copy of `piece`.
-    pub(crate) fn push(&mut self, piece: Unmasked<'_>) -> Result<(), NotUtf8> {
-        let bytes = piece.bytes();
+    /// Appends a copy of `bytes`.
+    pub(crate) fn push(&mut self, bytes: &[u8]) -> Result<(), NotUtf8> {
         let space = &mut self.bytes[self.len..];
         let (front, back) = bytes.split_at(space.len().min(bytes.len()));
         space[..front.len()].copy_from_slice(front);
         self.bytes.extend_from_slice(back);
-        self.take(bytes.len(), piece.ascii().is_some())
+        self.take(bytes.len())
     }
 
     /// The part of the buffer after the payload, into which the next bytes can be read.
@@ -146,19 +158,13 @@ impl PayloadBuffer {
     pub(crate) fn take_read(&mut self, count: usize, frame: &mut PartialFrame) -> Result<(), NotUtf8> {
         let (piece, _) = frame.take(&mut self.bytes[self.len..][..count]);
         // Use the length of `piece` instead of `count`: bytes after the frame are neither unmasked nor checked.
-        let count = piece.bytes().len();
-        let is_ascii = piece.ascii().is_some();
-        self.take(count, is_ascii)
+        let count = piece.len();
+        self.take(count)
     }
 
-    fn take(&mut self, count: usize, is_ascii: bool) -> Result<(), NotUtf8> {
-        let is_whole = self.checked == self.len;
+    fn take(&mut self, count: usize) -> Result<(), NotUtf8> {
         self.len += count;
         if !self.is_text {
-            return Ok(());
-        }
-        if is_ascii && is_whole {
-            self.checked = self.len;
             return Ok(());
         }
         let rest = &self.bytes[self.checked..self.len];
@@ -215,7 +221,6 @@ fn unfinished(bytes: &[u8]) -> usize {
 mod tests {
     use super::*;
     use crate::TEST_STEP;
-    use crate::mask::Mask;
 
     /// Checks text in pieces. Returns the text, or the index of the piece that made it invalid.
     fn push_all(pieces: &[&[u8]]) -> Result<(String, bool), usize> {
@@ -231,7 +236,7 @@ mod tests {
     fn collect(pieces: &[&[u8]]) -> Result<Option<String>, usize> {
         let mut payload = PayloadBuffer::new(true);
         for (index, piece) in pieces.iter().enumerate() {
-            payload.push(Mask::NONE.apply(&mut piece.to_vec())).map_err(|NotUtf8| index)?;
+            payload.push(piece).map_err(|NotUtf8| index)?;
         }
         Ok(payload.into_text().ok())
     }

@@ -10,7 +10,7 @@ use crate::encoder::encode_frame;
 use crate::error::{ProtocolError, SendError};
 use crate::header::{self, WholeFrame};
 use crate::message::{MessageKind, Received};
-use crate::utf8_check;
+use crate::utf8;
 
 impl Connection {
     /// Turns on compression with the parameters from the opening handshake. Call it before the first message. With
@@ -118,7 +118,7 @@ impl Connection {
         Ok(match kind {
             MessageKind::Binary => Received::Binary(Cow::Owned(bytes)),
             MessageKind::Text => {
-                let text = utf8_check::into_string(bytes).ok_or(ProtocolError::InvalidUtf8)?;
+                let text = utf8::into_string(bytes).ok_or(ProtocolError::InvalidUtf8)?;
                 Received::Text(Cow::Owned(text))
             }
         })

@@ -8,6 +8,7 @@ use crate::error::ProtocolError;
 use crate::header::{Header, WholeFrame};
 use crate::message::{Message, MessageKind, Received};
 use crate::opcode::Opcode;
+use crate::utf8;
 
 /// Variants of [`Connection::handle_input`] that work directly on the buffers of the caller.
 pub trait DirectInput {
@@ -75,10 +76,11 @@ impl DirectInput for Connection {
         }
         let start = at + frame.header_bytes;
         let end = start + frame.payload_bytes;
-        let (payload, input) = frame.mask.apply_within(input, start..end);
+        frame.mask.apply(&mut input[start..end]);
+        let payload = &input[start..end];
         let message = match frame.kind {
-            MessageKind::Binary => Message::Binary(payload.bytes()),
-            MessageKind::Text => match payload.text() {
+            MessageKind::Binary => Message::Binary(payload),
+            MessageKind::Text => match utf8::check(payload) {
                 Some(text) => Message::Text(text),
                 None => return Err(self.record_failure(ProtocolError::InvalidUtf8)),
             },

@@ -10,10 +10,10 @@ use crate::close::CloseFrame;
 use crate::encoder::encode_frame;
 use crate::error::ProtocolError;
 use crate::header::{self, Header, WholeFrame};
-use crate::mask::Unmasked;
 use crate::message::{MessageKind, Received};
 use crate::opcode::Opcode;
 use crate::partial_frame::PartialFrame;
+use crate::utf8;
 
 impl Connection {
     /// Reads the next message or control frame from the start of `input`. Returns the number of bytes used, and what
@@ -83,8 +83,8 @@ impl Connection {
         let payload = &mut input[frame.header_bytes..][..frame.payload_bytes];
         let payload = frame.mask.apply(payload);
         let message = match frame.kind {
-            MessageKind::Binary => Some(Received::Binary(Cow::Borrowed(payload.bytes()))),
-            MessageKind::Text => payload.text().map(|text| Received::Text(Cow::Borrowed(text))),
+            MessageKind::Binary => Some(Received::Binary(Cow::Borrowed(payload))),
+            MessageKind::Text => utf8::check(payload).map(|text| Received::Text(Cow::Borrowed(text))),
         };
         match message {
             Some(message) => Ok((frame.header_bytes + frame.payload_bytes, Some(message))),
@@ -182,10 +182,7 @@ impl Connection {
                 let payload = &mut mem::take(&mut input)[header.header_bytes..][..payload_bytes];
                 let payload = header.mask.apply(payload);
                 if header.is_deflated {
-                    return Ok((
-                        frame_end,
-                        Some(inflate(self, MessageKind::of_first_frame(header.opcode), payload.bytes())?),
-                    ));
+                    return Ok((frame_end, Some(inflate(self, MessageKind::of_first_frame(header.opcode), payload)?)));
                 }
                 return Ok((frame_end, Some(self.receive_whole(header.opcode, payload, output)?)));
             }
@@ -260,21 +257,20 @@ impl Connection {
     pub(super) fn receive_whole<'a>(
         &mut self,
         opcode: Opcode,
-        payload: Unmasked<'a>,
+        payload: &'a [u8],
         output: &mut Vec<u8>,
     ) -> Result<Received<'a>, ProtocolError> {
-        let bytes = payload.bytes();
         Ok(match opcode {
-            Opcode::Text => Received::Text(Cow::Borrowed(payload.text().ok_or(ProtocolError::InvalidUtf8)?)),
-            Opcode::Binary | Opcode::Continuation => Received::Binary(Cow::Borrowed(bytes)),
+            Opcode::Text => Received::Text(Cow::Borrowed(utf8::check(payload).ok_or(ProtocolError::InvalidUtf8)?)),
+            Opcode::Binary | Opcode::Continuation => Received::Binary(Cow::Borrowed(payload)),
             Opcode::Ping => {
                 if self.can_send() {
-                    encode_frame(self.role, header::FIN, Opcode::Pong, bytes, output);
+                    encode_frame(self.role, header::FIN, Opcode::Pong, payload, output);
                 }
-                Received::Ping(Cow::Borrowed(bytes))
+                Received::Ping(Cow::Borrowed(payload))
             }
-            Opcode::Pong => Received::Pong(Cow::Borrowed(bytes)),
-            Opcode::Close => Received::Close(self.receive_close(bytes, output)?),
+            Opcode::Pong => Received::Pong(Cow::Borrowed(payload)),
+            Opcode::Close => Received::Close(self.receive_close(payload, output)?),
         })
     }
 

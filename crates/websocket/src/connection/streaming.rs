@@ -12,10 +12,9 @@ use crate::error::ProtocolError;
 use crate::fragment::{Fragment, FragmentPayload, ReceivedFragment};
 use crate::header::{Header, WholeFrame};
 use crate::limits::Limits;
-use crate::mask::Unmasked;
 use crate::message::MessageKind;
 use crate::partial_frame::PartialFrame;
-use crate::utf8::{NotUtf8, PartialCharacter};
+use crate::utf8::{self, NotUtf8, PartialCharacter};
 
 /// The maximum number of compressed bytes that are inflated for one part. Deflate expands them at most 1,032 times, so
 /// this also limits the size of a part.
@@ -240,7 +239,7 @@ impl StreamedMessage {
     #[cfg_attr(not(feature = "deflate"), allow(unused_variables))]
     fn read<'a>(
         &mut self,
-        piece: Unmasked<'a>,
+        piece: &'a [u8],
         is_final: bool,
         checks_text: bool,
         limits: &Limits,
@@ -249,22 +248,19 @@ impl StreamedMessage {
         let checks_text = checks_text && self.kind == MessageKind::Text;
         #[cfg(feature = "deflate")]
         if let Some(inflating) = &mut self.inflating {
-            let bytes = inflating.push(piece.bytes(), is_final, limits.max_message_bytes, pool.config())?;
+            let bytes = inflating.push(piece, is_final, limits.max_message_bytes, pool.config())?;
             if checks_text {
                 return self.check(&bytes, is_final).map(|text| FragmentPayload::Text(Cow::Owned(text)));
             }
             return Ok(FragmentPayload::Bytes(Cow::Owned(bytes)));
         }
         if !checks_text {
-            return Ok(FragmentPayload::Bytes(Cow::Borrowed(piece.bytes())));
+            return Ok(FragmentPayload::Bytes(Cow::Borrowed(piece)));
         }
         if !self.pending.is_empty() {
-            return self.check(piece.bytes(), is_final).map(|text| FragmentPayload::Text(Cow::Owned(text)));
+            return self.check(piece, is_final).map(|text| FragmentPayload::Text(Cow::Owned(text)));
         }
-        let text = match piece.ascii() {
-            Some(text) => text,
-            None => self.pending.take_whole(piece.bytes()).map_err(|NotUtf8| ProtocolError::InvalidUtf8)?,
-        };
+        let text = self.pending.take_whole(piece).map_err(|NotUtf8| ProtocolError::InvalidUtf8)?;
         self.check_end(is_final)?;
         Ok(FragmentPayload::Text(Cow::Borrowed(text)))
     }
@@ -284,10 +280,10 @@ impl StreamedMessage {
 }
 
 /// A complete message as one part; `None` if it is text but not UTF-8.
-fn complete_fragment(kind: MessageKind, payload: Unmasked<'_>, checks_text: bool) -> Option<Fragment<'_>> {
+fn complete_fragment(kind: MessageKind, payload: &[u8], checks_text: bool) -> Option<Fragment<'_>> {
     let data = match kind {
-        MessageKind::Text if checks_text => FragmentPayload::Text(Cow::Borrowed(payload.text()?)),
-        MessageKind::Text | MessageKind::Binary => FragmentPayload::Bytes(Cow::Borrowed(payload.bytes())),
+        MessageKind::Text if checks_text => FragmentPayload::Text(Cow::Borrowed(utf8::check(payload)?)),
+        MessageKind::Text | MessageKind::Binary => FragmentPayload::Bytes(Cow::Borrowed(payload)),
     };
     Some(Fragment { kind, is_first: true, is_final: true, data })
 }
