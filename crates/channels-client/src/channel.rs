@@ -154,8 +154,8 @@ impl Channel {
     /// Sends an event to the channel. Await the result to get the server's reply, or drop it if you need none.
     /// `payload` is any type that serde can convert to JSON, or a [`Payload`] of bytes.
     ///
-    /// Until the channel is joined, up to [100](crate::ClientSocketOptions::with_max_buffered)
-    /// pushes wait; further ones fail with [`PushError::BufferFull`].
+    /// Until the channel is joined, a [limited number](crate::ClientSocketOptions::with_max_buffered) of pushes
+    /// wait; further ones fail with [`PushError::BufferFull`].
     ///
     /// ```no_run
     /// # use serde::Deserialize;

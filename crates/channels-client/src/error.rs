@@ -44,10 +44,9 @@ pub enum PushError {
     /// The connection or the channel was lost before the reply. The server may or may not have received the message.
     #[error("the connection or the channel was lost before an answer came")]
     Lost,
-    /// The message was not sent, because a buffer is full:
-    /// [100](crate::ClientSocketOptions::with_max_buffered) pushes wait for the join, or
-    /// [16 MiB](crate::ClientSocketOptions::with_max_buffered) wait to be written. In the second case,
-    /// the later pushes of the channel fail, too, until the earlier ones have ended.
+    /// The message was not sent, because a [buffer](crate::ClientSocketOptions::with_max_buffered) is full: too many
+    /// pushes wait for the join, or too many bytes wait to be written. In the second case, the later pushes of the
+    /// channel fail, too, until the earlier ones have ended.
     #[error("the send buffer is full")]
     BufferFull,
     /// You left the channel, or the server closed it. The message will get no reply. If you pushed it before

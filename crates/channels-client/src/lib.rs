@@ -36,6 +36,8 @@
 //! both to the `session`, a state machine without IO, and performs the actions that the session returns. The
 //! `dispatcher` decodes messages and calls the `listeners`. All platform-specific code is in `system`.
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 /// Makes the examples of the README doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
