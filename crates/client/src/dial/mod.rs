@@ -338,3 +338,13 @@ pub(crate) async fn within<T>(
 ) -> Result<T, ConnectError> {
     timeout(limit, work).await.unwrap_or(Err(ConnectError::TimedOut { step, limit }))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lookup_has_time_for_all_nameservers() {
+        assert_eq!(DialOptions::default().lookup_timeout, Duration::from_secs(120));
+    }
+}
