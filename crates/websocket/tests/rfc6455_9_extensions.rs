@@ -16,7 +16,7 @@ fn offers(lines: &[&str]) -> Result<Vec<String>, HandshakeError> {
         .body(())
         .unwrap();
     for line in lines {
-        request.headers_mut().append("sec-websocket-extensions", HeaderValue::from_str(line).unwrap());
+        request.headers_mut().append("sec-websocket-extensions", HeaderValue::from_bytes(line.as_bytes()).unwrap());
     }
     let request = UpgradeRequest::parse(&request.into_parts().0)?;
     let written = |(name, value): &(&str, Option<std::borrow::Cow<'_, str>>)| match value {
