@@ -26,12 +26,7 @@ impl Call {
     /// Creates a call for a room on this node. If `serializes` is set, the call is serialized as if it came from
     /// another node.
     pub(crate) fn new<T: Serialize + Send + 'static>(value: T, serializes: bool) -> Result<Self, PayloadError> {
-        let may_be_binary = true;
-        if serializes {
-            serialize(&value, may_be_binary).map(Self::Serialized)
-        } else {
-            Ok(Self::Value(Box::new(value)))
-        }
+        if serializes { serialize(&value).map(Self::Serialized) } else { Ok(Self::Value(Box::new(value))) }
     }
 
     /// Returns the value of the call. `T` must be the type that the call was made with.
@@ -49,12 +44,11 @@ impl Call {
         }
     }
 
-    pub(crate) fn into_serialized<T: Serialize + 'static>(self, may_be_binary: bool) -> Result<Payload, PayloadError> {
+    pub(crate) fn into_serialized<T: Serialize + 'static>(self) -> Result<Payload, PayloadError> {
         match self {
-            Self::Value(value) => serialize(&value.downcast_ref::<T>(), may_be_binary),
-            Self::Serialized(Payload::Binary(input)) if !may_be_binary => binary_to_json(&input),
+            Self::Value(value) => serialize(&value.downcast_ref::<T>()),
             Self::Serialized(payload) => Ok(payload),
-            Self::Held(held) => Self::Serialized(held.payload).into_serialized::<T>(may_be_binary),
+            Self::Held(held) => Ok(held.payload),
         }
     }
 }
@@ -76,12 +70,8 @@ fn binary_to_json(input: &[u8]) -> Result<Payload, PayloadError> {
     Payload::json(&JsonEvent { event, payload })
 }
 
-/// Serializes a call for another node. `may_be_binary` must be `false` for nodes up to `c077ef25`: such a node
-/// reads only JSON, in which bytes are an array of numbers.
-pub(crate) fn serialize(call: &impl Serialize, may_be_binary: bool) -> Result<Payload, PayloadError> {
-    if !may_be_binary {
-        return Payload::json(call);
-    }
+/// Serializes a call for another node.
+pub(crate) fn serialize(call: &impl Serialize) -> Result<Payload, PayloadError> {
     // Write the call as JSON, but collect its byte strings in `found`. Without any, that JSON is the result.
     let mut json = Vec::with_capacity(128);
     let mut found = Vec::new();
@@ -148,26 +138,16 @@ mod tests {
         Bytes(Bytes),
     }
 
-    #[test]
-    fn a_binary_call_becomes_json_for_a_node_of_an_earlier_release() {
-        let call = Call::new(SampleCall::Update(Bytes::from_static(b"\n\x01")), true).unwrap();
-        assert_eq!(
-            call.into_serialized::<SampleCall>(false).unwrap().as_json(),
-            Some(r#"{"event":"update","payload":[10,1]}"#)
-        );
-    }
-
     /// Nodes of other releases write and read exactly these forms.
     #[test]
     fn only_an_event_with_nothing_but_bytes_is_binary() {
         let bytes = || Bytes::from_static(b"\n\x01");
-        for (edit, may_be_binary, form) in [
-            (SampleCall::Update(bytes()), true, "\"update\"\n\n\x01"),
-            (SampleCall::Update(bytes()), false, r#"{"event":"update","payload":[10,1]}"#),
-            (SampleCall::Many(vec![bytes()]), true, r#"{"event":"many","payload":[[10,1]]}"#),
-            (SampleCall::Numbers(Vec::new()), true, r#"{"event":"numbers","payload":[]}"#),
+        for (edit, form) in [
+            (SampleCall::Update(bytes()), "\"update\"\n\n\x01"),
+            (SampleCall::Many(vec![bytes()]), r#"{"event":"many","payload":[[10,1]]}"#),
+            (SampleCall::Numbers(Vec::new()), r#"{"event":"numbers","payload":[]}"#),
         ] {
-            let payload = serialize(&edit, may_be_binary).unwrap();
+            let payload = serialize(&edit).unwrap();
             assert_eq!(crate::cluster::message::body(Some(&payload)).1, form.as_bytes());
             assert_eq!(Call::Serialized(payload).into_value::<SampleCall>().unwrap(), edit);
         }

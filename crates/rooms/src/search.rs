@@ -181,7 +181,7 @@ impl Search {
         loop {
             *unanswered = ServerRefusal::NoAnswer;
             let answer = if let Some((cluster, session)) = self.guest() {
-                let sent = call.into_serialized::<R::In>(cluster.wire.is_paced(session)).map_err(Refusal::internal)?;
+                let sent = call.into_serialized::<R::In>().map_err(Refusal::internal)?;
                 match cluster.guest.call(session, self.node.next_id(), &self.topic, origin, &sent).await {
                     Some(RoomAnswer::Miss { .. }) => {
                         Some(RoomAnswer::Miss { owner: None, call: Some(Call::Serialized(sent)) })

@@ -118,14 +118,22 @@ fn a_burst_takes_one_round_trip_and_each_reply_follows_its_broadcast() {
 }
 
 #[test]
-fn an_owner_that_has_not_announced_support_gets_one_call_at_a_time() {
+fn a_guest_sends_no_calls_ahead_until_the_owner_has_announced_space() {
     distant(RoomOptions::new(), async |pair| {
-        pair.guest_link.faults().removes = Some(ACK_REQUEST);
+        pair.owner_link.faults().loses = Some(r#""ahead":"#);
         let ann = pair.join().await;
         let begun = Instant::now();
         push_slow(&ann, 5, 0);
         read_replies(&ann, 5).await;
         assert!(begun.elapsed() >= 10 * DELAY);
+
+        // The guest asks again with its next heartbeat.
+        pair.owner_link.faults().loses = None;
+        sleep(2 * SECOND).await;
+        let begun = Instant::now();
+        push_slow(&ann, 5, 0);
+        read_replies(&ann, 5).await;
+        assert!(begun.elapsed() < 10 * DELAY);
     });
 }
 

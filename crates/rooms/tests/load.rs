@@ -153,20 +153,14 @@ fn a_session_asks_again_for_acknowledgements_that_were_lost() {
 }
 
 #[test]
-fn a_session_without_acknowledgements_carries_large_snapshots_and_calls() {
-    run(async {
-        let (hub, store, options) = (Hub::new(), Store::default(), RoomOptions::new());
-        let links = ["owner", "guest"].map(|name| link_to(&hub, name));
-        links.iter().for_each(|link| link.faults().removes = Some(ACK_REQUEST));
-        let [owner, guest] = links.each_ref().map(|link| Node::on(link.clone(), &store, &options));
+fn large_calls_and_snapshots_arrive_if_the_first_acknowledgement_is_lost() {
+    two_nodes(RoomOptions::new(), async |(owner, link), guest, _| {
         owner.call(Edit::Fill { count: 50_000 }).await.unwrap();
-        links[0].slow_down(1_000_000);
-        for (snapshot, _) in join_all((0..10).map(|_| guest.join())).await {
-            assert_eq!(snapshot["items"][49_999], 49_999);
-        }
-        // At most two parts of 128 KiB wait for the link, which takes under 300 ms at 1 MB/s.
-        assert!(links[0].traffic().longest_wait < 300 * MS);
-        let answer = guest.call(Edit::Echo { text: "x".repeat(2_000_000), bytes: 2_000_000 }).await.unwrap();
+        link.faults().loses = Some(r#""got":0,"#);
+        let call = guest.call(Edit::Echo { text: "x".repeat(2_000_000), bytes: 2_000_000 });
+        let (answer, (snapshot, _)) = tokio::join!(call, guest.join());
+        assert_eq!(snapshot["items"][49_999], 49_999);
+        let answer = answer.unwrap();
         assert_eq!((&answer["got"], answer["text"].as_str().map(str::len)), (&json!(2_000_000), Some(2_000_000)));
     });
 }

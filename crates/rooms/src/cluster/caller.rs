@@ -13,7 +13,6 @@ use super::fair_queue::{Receipt, SendLane};
 use super::held_calls::AnswerProgress;
 use super::message::{self, WireMessage};
 use super::owner::Owner;
-use super::snapshots::PART_BYTES;
 use super::wire::SessionId;
 
 /// A caller on another node, which waits for the answer to its request.
@@ -68,13 +67,12 @@ impl GuestCaller {
         self.owner.snapshots.forget(self.id);
     }
 
-    /// Answers a guest that fetches its snapshot. A session without flow control gets only the next part.
+    /// Answers a guest that fetches its snapshot.
     pub(super) fn send_snapshot(mut self) {
         self.lane = self.lane.for_snapshots();
-        let max_bytes = if self.owner.wire.is_paced(self.session) { usize::MAX } else { PART_BYTES };
-        let Some(part) = self.owner.snapshots.take(self.id, max_bytes) else { return self.miss() };
+        let Some(snapshot) = self.owner.snapshots.take(self.id) else { return self.miss() };
         let sent_bytes = 0;
-        if !self.answer(Outcome::ok(Payload::Binary(part)), sent_bytes) {
+        if !self.answer(Outcome::ok(Payload::Binary(snapshot)), sent_bytes) {
             self.miss();
         }
     }

@@ -6,7 +6,7 @@
 //! | request | the owner's answer                                                                     |
 //! |---------|----------------------------------------------------------------------------------------|
 //! | `Join`  | `Entered`, with the room's snapshot (its state for the new member) or its size         |
-//! | `Fetch` | `Answer`, with the next part of a snapshot that `Entered` did not hold                 |
+//! | `Fetch` | `Answer`, with the snapshot, if `Entered` did not hold it                              |
 //! | `Call`  | `Answer`, with the room's reply                                                        |
 //! | `Leave` | none                                                                                   |
 //!
@@ -23,7 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 use tokio::time::timeout;
 use wingbeat_channels::hooks::{self, Recipient};
 use wingbeat_channels::{EndpointHandle, Outcome, Payload, Topic};
@@ -31,7 +31,6 @@ use wingbeat_channels::{EndpointHandle, Outcome, Payload, Topic};
 use super::fair_queue::SendLane;
 use super::kicks::FailedMembers;
 use super::message::{self, BodyKind, Dismissal, WireMessage};
-use super::snapshots::PART_BYTES;
 use super::wire::{SessionId, Wire};
 use crate::Map;
 use crate::member::Member;
@@ -48,9 +47,6 @@ pub(crate) struct Guest {
     /// To avoid a deadlock, lock this mutex before those of `Wire` and `NodeRooms::rooms`, never while holding one of
     /// them.
     state: Mutex<GuestState>,
-    /// Limits how many bytes of snapshots this node fetches at once from nodes up to `c077ef25`. Their sessions have
-    /// no flow control of their own.
-    window: Semaphore,
 }
 
 struct GuestState {
@@ -102,7 +98,7 @@ impl Guest {
     pub(super) fn new(wire: Arc<Wire>, endpoint: EndpointHandle) -> Self {
         let failed = FailedMembers::new(hooks::memory(&endpoint));
         let state = Mutex::new(GuestState { requests: Map::default(), mirrors: Map::default(), failed });
-        Self { wire, endpoint, state, window: Semaphore::new(2 * PART_BYTES) }
+        Self { wire, endpoint, state }
     }
 
     /// The name of the node that owns the room of `topic`. `None` unless the room has members on this node.
@@ -126,8 +122,7 @@ impl Guest {
         let joiner = Some((topic.clone(), recipient));
         match self.request(session, id, joiner, || self.wire.send(session, lane, &join, Some(&member.meta))).await {
             RoomAnswer::Entered(kind, bytes) => {
-                let snapshot = self.fetch(session, lane, id, bytes).await;
-                let snapshot = snapshot.and_then(|snapshot| message::payload(kind, &snapshot).ok());
+                let snapshot = self.fetch(session, lane, id, kind, bytes).await;
                 snapshot.map_or(RoomAnswer::MISS, |snapshot| RoomAnswer::Outcome(Outcome::ok(snapshot)))
             }
             answer => answer,
@@ -136,24 +131,23 @@ impl Guest {
 
     /// Fetches a snapshot from the owner. Meanwhile the member's `Recipient` buffers the broadcasts that follow the
     /// snapshot.
-    async fn fetch(&self, session: SessionId, lane: SendLane, member: u64, bytes: usize) -> Option<Vec<u8>> {
-        // The permits are held until the whole snapshot has arrived. If many joins fetched their parts alternately,
-        // none of them would finish before its timeout.
-        let share = if self.wire.is_paced(session) { 0 } else { bytes.min(PART_BYTES) };
-        let _window = self.window.acquire_many(share as u32).await.ok()?;
-        let mut snapshot = Vec::new();
+    async fn fetch(
+        &self,
+        session: SessionId,
+        lane: SendLane,
+        member: u64,
+        kind: BodyKind,
+        bytes: usize,
+    ) -> Option<Payload> {
         // Even an empty snapshot is fetched, because the answer may have to wait for a save.
-        loop {
-            let answer = self
-                .request(session, member, None, || self.wire.send(session, lane, &WireMessage::Fetch { member }, None))
-                .await;
-            let RoomAnswer::Outcome(Outcome::Reply(part)) = answer else { return None };
-            let (_, payload) = hooks::into_parts(part);
-            snapshot.extend_from_slice(payload?.as_binary()?);
-            if snapshot.len() >= bytes {
-                return Some(snapshot);
-            }
-        }
+        let send = || self.wire.send(session, lane, &WireMessage::Fetch { member }, None);
+        let RoomAnswer::Outcome(Outcome::Reply(reply)) = self.request(session, member, None, send).await else {
+            return None;
+        };
+        let (_, body) = hooks::into_parts(reply);
+        // The body is shorter if the owner has cancelled its answer.
+        let snapshot = body.as_ref()?.as_binary().filter(|snapshot| snapshot.len() == bytes)?;
+        message::payload(kind, snapshot).ok()
     }
 
     /// Sends a `Join` or a `Fetch`, and waits for the answer. Returns `RoomAnswer::Miss` if the owner stops answering.

@@ -31,26 +31,22 @@ pub(super) struct WireHead<M> {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) body: Option<BodyKind>,
     /// The sender asks for an immediate acknowledgement: a heartbeat with the field `got`.
-    ///
-    /// Nodes up to `c077ef25` ignore `ack`, `got`, `stream` and `apart`. So a node uses `stream` and `apart` only in a
-    /// session in which the other node has sent `ack` or `got`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) ack: bool,
     /// An acknowledgement: the sequence number of the last message that the sender has received in this session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) got: Option<u64>,
-    /// In an owner's acknowledgement: the owner knows [calls in line](WireMessage::Call::in_line). The value is whether
-    /// it has space for calls that are sent ahead. Releases up to 0.1.2 neither send nor read this field.
+    /// In an owner's acknowledgement: whether the owner has space for calls that are sent ahead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) ahead: Option<bool>,
-    /// An id that all parts of one split body share, so that other messages can be sent between the parts.
+    /// An id that all parts of one split body share, so that other messages can be sent between the parts. A body
+    /// whose parts follow each other directly needs none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) stream: Option<u64>,
     /// The sessions that get this broadcast in a separate message. Their nodes must ignore this copy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) apart: Vec<u64>,
-    /// In a `Reset`: the members that were kicked in the session that has ended. Nodes up to `2dd2c2ec` ignore this
-    /// field.
+    /// In a `Reset`: the members that were kicked in the session that has ended.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) kicked: Vec<u64>,
     pub(super) message: M,
@@ -85,7 +81,7 @@ pub(crate) enum BodyKind {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum WireMessage<'a> {
-    /// The first message of a session, from the guest.
+    /// The first message of a session, from the guest. It asks for an acknowledgement.
     Open,
     /// Repeats the last sequence number of each session, so that the receiver detects a lost last message.
     Heartbeat,
@@ -105,11 +101,11 @@ pub(crate) enum WireMessage<'a> {
         id: u64,
         topic: Cow<'a, str>,
         member: Option<u64>,
-        /// The call must not load the room. Nodes up to `c077ef25` ignore this field.
+        /// The call must not load the room.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         if_loaded: bool,
         /// The owner must hold the call until the member's earlier calls in line have run, and must not run
-        /// it if one of them was skipped. A guest sets this only if the owner has sent `ahead`.
+        /// it if one of them was skipped.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         in_line: bool,
     },
@@ -130,7 +126,7 @@ pub(crate) enum WireMessage<'a> {
     Leave {
         member: u64,
     },
-    /// Asks for a snapshot, or its next part, which comes as the binary body of an answer.
+    /// Asks for a snapshot, which comes as the binary body of an answer.
     Fetch {
         member: u64,
     },
@@ -150,7 +146,7 @@ pub(crate) enum WireMessage<'a> {
         id: u64,
         status: Option<Cow<'a, str>>,
         stop: Option<StopReason>,
-        /// The size of the broadcasts and pushes that the call has made. Releases up to 0.1.2 ignore this field.
+        /// The size of the broadcasts and pushes that the call has made.
         #[serde(default, skip_serializing_if = "is_zero")]
         sent_bytes: usize,
     },
@@ -169,8 +165,7 @@ pub(crate) enum WireMessage<'a> {
         member: u64,
         event: Cow<'a, str>,
     },
-    /// Ends the channels of all members, or only of `member`. Without `stop`, their clients join again. Nodes up to
-    /// `c077ef25` ignore `member` and `stop`.
+    /// Ends the channels of all members, or only of `member`. Without `stop`, their clients join again.
     Ended {
         topic: Cow<'a, str>,
         generation: u64,

@@ -62,15 +62,14 @@ impl RemoteMember {
 
     /// Sends a call to the owner now. The result gives its outcome, and the timeout begins at its first poll.
     pub(crate) fn send<R: Room>(self: &Arc<Self>, call: &R::In, order: CallOrder) -> ForwardedOutcome {
-        let may_be_binary = self.cluster().wire.is_paced(self.session);
-        let payload = serialize(call, may_be_binary).unwrap_or_else(|error| not_serializable(&error));
+        let payload = serialize(call).unwrap_or_else(|error| not_serializable(&error));
         self.send_payload(&payload, order)
     }
 
     fn send_payload(self: &Arc<Self>, payload: &Payload, order: CallOrder) -> ForwardedOutcome {
         let RoomCluster { wire, guest, .. } = self.cluster();
         let id = self.node.next_id();
-        let in_line = order == CallOrder::InLine && wire.holds_calls(self.session);
+        let in_line = order == CallOrder::InLine;
         let topic = self.topic.as_str().into();
         let message = WireMessage::Call { id, topic, member: Some(self.id), if_loaded: false, in_line };
         let answer = if wire.is_silent(self.session) {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
+use wingbeat_transport::hooks::QueueAccount;
 
 use super::fair_queue::FairQueue;
 use super::message::{WireHead, WireMessage};
@@ -26,9 +27,10 @@ pub(super) struct WireSession {
     pub(super) sent: u64,
     pub(super) received: u64,
     pub(super) received_at: Instant,
-    /// The session's flow control. `None` unless the other node acknowledges messages. A node up to `c077ef25`
-    /// does not, so messages to it are sent without waiting.
-    pub(super) pacing: Option<Pacing>,
+    /// Limits the bytes that the other node has not acknowledged.
+    pub(super) window: SendWindow,
+    /// The messages that wait for space in the window.
+    pub(super) queue: FairQueue,
     /// The parts of split bodies that have arrived so far, by the `stream` id of each body.
     parts: BTreeMap<Option<u64>, Vec<u8>>,
 }
@@ -45,10 +47,8 @@ pub(super) enum Role {
 /// The owner's latest announcement about calls that are sent ahead.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CallsAhead {
-    /// The owner has not announced that it holds calls, for example because it runs a release up to 0.1.2.
-    Unsupported,
     Welcome,
-    /// The owner holds as many calls as it can.
+    /// The owner holds as many calls as it can, or its first acknowledgement has not arrived yet.
     Paused,
 }
 
@@ -62,16 +62,19 @@ pub(super) enum SequenceCheck {
     MustEnd,
 }
 
-/// The flow control of a session: its window of unacknowledged bytes, and the messages that wait for space in the
-/// window.
-pub(super) struct Pacing {
-    pub(super) window: SendWindow,
-    pub(super) queue: FairQueue,
-}
-
 impl WireSession {
-    pub(super) fn new(node: Arc<str>, role: Role) -> Self {
-        Self { node, role, sent: 0, received: 0, received_at: Instant::now(), pacing: None, parts: BTreeMap::new() }
+    /// `part_bytes` is the size of one part of a split body, and `account` counts the queued messages.
+    pub(super) fn new(node: Arc<str>, role: Role, part_bytes: usize, account: QueueAccount) -> Self {
+        Self {
+            node,
+            role,
+            sent: 0,
+            received: 0,
+            received_at: Instant::now(),
+            window: SendWindow::new(part_bytes),
+            queue: FairQueue::new(part_bytes, account),
+            parts: BTreeMap::new(),
+        }
     }
 
     pub(super) fn is_guest(&self) -> bool {
@@ -107,5 +110,22 @@ impl WireSession {
     /// The whole body of a message that was split.
     pub(super) fn take_body(&mut self, stream: Option<u64>) -> Vec<u8> {
         self.parts.remove(&stream).unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_parts_of_a_body_without_a_stream_id_are_joined() {
+        let mut session = WireSession::new("guest".into(), Role::Owner, 100, QueueAccount::default());
+        let part = |stream| WireHead { stream, ..WireHead::new(Vec::new(), WireMessage::Part) };
+        let last = WireHead { split: true, ..WireHead::new(Vec::new(), WireMessage::Miss { id: 1 }) };
+        for (number, head, body) in [(1, part(Some(1)), b"x"), (2, part(None), b"a"), (3, last, b"b")] {
+            assert!(session.accept(&head, number, body) == SequenceCheck::Next);
+        }
+        assert_eq!(session.take_body(None), b"ab");
+        assert_eq!(session.take_body(Some(1)), b"x");
     }
 }

@@ -21,10 +21,6 @@ use wingbeat_transport::hooks::QueueAccount;
 
 use super::message;
 
-/// In a session without flow control, a guest fetches a snapshot in parts of this size. Nodes of all releases must use
-/// the same size.
-pub(crate) const PART_BYTES: usize = 128 << 10;
-
 /// A snapshot up to this size is part of the answer to the join.
 const MAX_SMALL_BYTES: usize = 2 << 10;
 
@@ -36,9 +32,9 @@ pub(crate) struct Snapshots(Mutex<UnfetchedSnapshots>);
 
 #[derive(Default)]
 struct UnfetchedSnapshots {
-    /// The part of each snapshot that is not fetched yet, by member id.
-    rests: HashMap<u64, Bytes>,
-    /// The size of `rests`. While it is full, joins of other nodes are refused.
+    /// The snapshots by member id.
+    by_member: HashMap<u64, Bytes>,
+    /// The size of `by_member`. While it is full, joins of other nodes are refused.
     account: QueueAccount,
     /// The members whose snapshots wait for a save. The value is whether the member's node has already asked for the
     /// snapshot.
@@ -67,7 +63,7 @@ impl Snapshots {
             return None;
         }
         waiting.account.add(bytes);
-        waiting.rests.insert(member, snapshot);
+        waiting.by_member.insert(member, snapshot);
         if is_held {
             let is_asked = false;
             waiting.held.insert(member, is_asked);
@@ -90,19 +86,15 @@ impl Snapshots {
         self.0.lock().held.remove(&member).unwrap_or(true)
     }
 
-    /// Removes and returns the next part of the snapshot of `member`, of at most `max_bytes`.
-    pub(crate) fn take(&self, member: u64, max_bytes: usize) -> Option<Bytes> {
+    /// Removes and returns the snapshot of `member`.
+    pub(crate) fn take(&self, member: u64) -> Option<Bytes> {
         let mut waiting = self.0.lock();
-        let mut rest = waiting.rests.remove(&member)?;
-        let part = rest.split_to(max_bytes.min(rest.len()));
-        waiting.account.remove(part.len());
-        if !rest.is_empty() {
-            waiting.rests.insert(member, rest);
-        }
-        Some(part)
+        let snapshot = waiting.by_member.remove(&member)?;
+        waiting.account.remove(snapshot.len());
+        Some(snapshot)
     }
 
-    /// Drops the unfetched part of the snapshot of a member that has left.
+    /// Drops the snapshot of a member that has left.
     pub(crate) fn forget(&self, member: u64) {
         self.0.lock().forget(member);
     }
@@ -111,7 +103,7 @@ impl Snapshots {
     /// `phx_close` only after the snapshot. Without the snapshot, it would join again.
     pub(crate) fn forget_later(&self, member: u64) {
         let mut waiting = self.0.lock();
-        if waiting.rests.contains_key(&member) {
+        if waiting.by_member.contains_key(&member) {
             waiting.dismissed.push_back((Instant::now() + GRACE_PERIOD, member));
         }
     }
@@ -132,7 +124,7 @@ impl Snapshots {
 impl UnfetchedSnapshots {
     fn forget(&mut self, member: u64) {
         self.held.remove(&member);
-        self.account.remove(self.rests.remove(&member).map_or(0, |rest| rest.len()));
+        self.account.remove(self.by_member.remove(&member).map_or(0, |snapshot| snapshot.len()));
     }
 }
 
@@ -145,13 +137,15 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_snapshot_of_a_dismissed_member_stays_only_for_its_grace_period() {
         let snapshots = Snapshots::new(QueueAccount::default());
-        snapshots.keep(1, &Payload::Binary(Bytes::from_static(b"abc")), false);
-        snapshots.forget_later(1);
+        for member in [1, 2] {
+            snapshots.keep(member, &Payload::Binary(Bytes::from_static(b"abc")), false);
+            snapshots.forget_later(member);
+        }
         snapshots.forget_expired();
-        assert_eq!(snapshots.take(1, 1).unwrap(), "a");
+        assert_eq!(snapshots.take(1).unwrap(), "abc");
         tokio::time::advance(GRACE_PERIOD).await;
         snapshots.forget_expired();
-        assert_eq!((snapshots.take(1, 1), snapshots.0.lock().account.bytes()), (None, 0));
+        assert_eq!((snapshots.take(2), snapshots.0.lock().account.bytes()), (None, 0));
     }
 
     #[test]

@@ -72,7 +72,6 @@ impl World {
         if self.links[from].is_dead {
             return Err(AdapterError::Closed);
         }
-        let envelope = &if self.has_acks { envelope.clone() } else { without(envelope, br#""ack":true,"#) };
         // The envelope of a logout or a kick has a random label, which the seed does not determine.
         let content = find(envelope, EXTENSION_EVENT.as_bytes()).map(|_| envelope);
         (self.now, from, name, content).hash(&mut self.truth.trace);
@@ -134,10 +133,6 @@ impl World {
 /// The position of `text` in the headers of an envelope.
 fn find(envelope: &[u8], text: &[u8]) -> Option<usize> {
     envelope[..envelope.len().min(150)].windows(text.len()).position(|window| window == text)
-}
-
-fn without(envelope: &Bytes, text: &[u8]) -> Bytes {
-    find(envelope, text).map_or(envelope.clone(), |at| [&envelope[..at], &envelope[at + text.len()..]].concat().into())
 }
 
 /// The first line of the message in an envelope, for the log.

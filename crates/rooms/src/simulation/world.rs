@@ -35,8 +35,6 @@ pub(super) struct World {
     /// The percentage of payloads that are padded so much that they need several envelopes between nodes.
     pub(super) large_percent: u64,
     pub(super) routes_by_topic: bool,
-    /// Whether sessions use acknowledgements. If not, the nodes talk to each other as they do to an earlier release.
-    pub(super) has_acks: bool,
     pub(super) links: Vec<NodeConnectivity>,
     pub(super) broker: LeaseBroker,
     pub(super) store: BoardStore,
@@ -129,7 +127,6 @@ impl World {
             now,
             large_percent: 0,
             routes_by_topic: false,
-            has_acks: true,
             links,
             broker,
             store,

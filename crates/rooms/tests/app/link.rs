@@ -6,9 +6,6 @@ use wingbeat_rooms::RoomOptions;
 use super::faulty_adapter::FaultyAdapter;
 use super::{Edit, Node, Store, run};
 
-/// The request for an acknowledgement. A link that removes it from envelopes imitates a node of an earlier release.
-pub(crate) const ACK_REQUEST: &str = r#""ack":true,"#;
-
 /// The adapter of a node. It drops the envelopes of presence and the announcements of nodes, so that a test counts and
 /// delays only the traffic of rooms.
 pub(crate) fn link_to(hub: &Hub, name: &str) -> FaultyAdapter {

@@ -6,9 +6,9 @@
 //!
 //! A lost message is not sent again. Heartbeats belong to the session, so a quiet room causes no traffic.
 //!
-//! The *owner* is the node that runs a room, and a *guest* is another node that uses it. A session is *paced* if it has
-//! flow control: its *window* limits the bytes that are not yet acknowledged, and further messages wait in a send
-//! queue, which has a *lane* for each room. `remote.rs` explains calls that are sent *in line* and *ahead*.
+//! The *owner* is the node that runs a room, and a *guest* is another node that uses it. A session's *window* limits
+//! the bytes that are not yet acknowledged. Further messages wait in a send queue, which has a *lane* for each room.
+//! `remote.rs` explains calls that are sent *in line* and *ahead*.
 
 mod receiving;
 mod sending;
@@ -31,6 +31,9 @@ use super::message::{self, WireHead, WireMessage};
 use super::session::{CallsAhead, Role, WireSession};
 use crate::random_id;
 
+/// The topic of all envelopes about rooms. Nodes recognize these envelopes by their event, whatever their topic.
+const TOPIC: &str = "phx_rooms";
+
 /// The largest part of a split body, in bytes. After each part, another room may send.
 const MAX_PART_BYTES: usize = 32 << 10;
 
@@ -46,9 +49,6 @@ pub(crate) type SessionId = u64;
 /// All sessions of this node.
 pub(crate) struct Wire {
     adapter: Arc<dyn Adapter>,
-    /// The topic that this node puts into its envelopes about rooms. A node up to `8addc163` may deliver them as
-    /// ordinary broadcasts, so the topic is random: no client can have joined it.
-    topic: String,
     /// The lock is held while a message gets its sequence number and is passed to the adapter. The adapter therefore
     /// gets the messages in the order of their numbers.
     sessions: Mutex<WireSessions>,
@@ -74,14 +74,7 @@ enum EnvelopeTarget<'a> {
 /// The methods that open, watch and end sessions, and that pass envelopes to the adapter.
 impl Wire {
     pub(super) fn new(adapter: Arc<dyn Adapter>, memory: ServerMemory, return_receipt: ReturnReceipt) -> Self {
-        Self {
-            adapter,
-            topic: format!("{:x}", random_id()),
-            sessions: Mutex::default(),
-            return_receipt,
-            log: LogThrottle::default(),
-            memory,
-        }
+        Self { adapter, sessions: Mutex::default(), return_receipt, log: LogThrottle::default(), memory }
     }
 
     /// Returns the session in which this node is a guest of `node`, and opens it if needed. Returns `None` if `node`
@@ -96,9 +89,13 @@ impl Wire {
         if !self.transmit(EnvelopeTarget::Node(node), &head, &[]) {
             return None;
         }
-        let role = Role::Guest { calls_ahead: CallsAhead::Unsupported };
-        sessions.insert(id, WireSession::new(node.clone(), role));
+        let role = Role::Guest { calls_ahead: CallsAhead::Paused };
+        sessions.insert(id, self.new_session(node.clone(), role));
         Some(id)
+    }
+
+    fn new_session(&self, node: Arc<str>, role: Role) -> WireSession {
+        WireSession::new(node, role, self.part_bytes(), self.memory.queue())
     }
 
     pub(super) fn node(&self, session: SessionId) -> Option<Arc<str>> {
@@ -110,24 +107,12 @@ impl Wire {
         self.sessions.lock().get(&session).is_none_or(WireSession::is_silent)
     }
 
-    /// Whether the session has flow control, so that a large message cannot fill the link to the broker.
-    pub(crate) fn is_paced(&self, session: SessionId) -> bool {
-        self.sessions.lock().get(&session).is_some_and(|session| session.pacing.is_some())
-    }
-
-    /// Whether the owner has announced that it holds the calls that are sent in line.
-    pub(crate) fn holds_calls(&self, session: SessionId) -> bool {
-        self.sessions.lock().get(&session).is_some_and(|session| {
-            matches!(session.role, Role::Guest { calls_ahead: CallsAhead::Welcome | CallsAhead::Paused })
-        })
-    }
-
     /// Whether a call may be sent ahead now. It may only if the window is open: in the send queue, the calls
     /// of other members would wait behind it, and might time out or find no space.
     pub(crate) fn may_send_ahead(&self, session: SessionId) -> bool {
         self.sessions.lock().get(&session).is_some_and(|session| {
-            let is_open = session.pacing.as_ref().is_some_and(|pacing| pacing.window.is_open());
-            is_open && matches!(session.role, Role::Guest { calls_ahead: CallsAhead::Welcome }) && !session.is_silent()
+            let is_welcome = session.role == Role::Guest { calls_ahead: CallsAhead::Welcome };
+            is_welcome && session.window.is_open() && !session.is_silent()
         })
     }
 
@@ -144,19 +129,18 @@ impl Wire {
     /// errors.
     fn transmit(&self, to: EnvelopeTarget<'_>, head: &WireHead<&WireMessage<'_>>, body: &[u8]) -> bool {
         let adapter = &self.adapter;
-        let topic = &self.topic;
         let payload = message::encode(head, body);
         let envelope = Envelope::encode(
             adapter.node_name(),
-            topic,
+            TOPIC,
             EXTENSION_EVENT,
             PayloadRef::Binary(&payload),
             adapter.max_envelope_bytes(),
         );
         match (envelope, to) {
-            (Ok(envelope), EnvelopeTarget::Node(node)) => adapter.direct_broadcast(node, topic, envelope).is_ok(),
+            (Ok(envelope), EnvelopeTarget::Node(node)) => adapter.direct_broadcast(node, TOPIC, envelope).is_ok(),
             (Ok(envelope), EnvelopeTarget::Topic(route)) => adapter.topic_broadcast(route, envelope).is_ok(),
-            (Ok(envelope), EnvelopeTarget::All) => adapter.broadcast(topic, envelope).is_ok(),
+            (Ok(envelope), EnvelopeTarget::All) => adapter.broadcast(TOPIC, envelope).is_ok(),
             (Err(error), _) => {
                 if let Some(suppressed) = self.log.admit() {
                     let text = "a message of a room has a topic or an event that is too long for the adapter";
@@ -183,7 +167,7 @@ impl Wire {
             // A direct heartbeat has two uses. It asks for an acknowledgement, if one may be lost or the owner may have
             // space for calls again. And if the other node has restarted under the same name, that node answers with a
             // `Reset`, while it ignores the heartbeat to all nodes.
-            let awaits_ack = session.pacing.as_ref().is_some_and(|pacing| pacing.window.awaits_ack());
+            let awaits_ack = session.window.awaits_ack();
             let ack = awaits_ack || matches!(session.role, Role::Guest { calls_ahead: CallsAhead::Paused });
             if ack || session.received_at.elapsed() > HEARTBEAT_OVERDUE {
                 let head = WireHead { ack, ..WireHead::new(vec![(*id, session.sent)], &WireMessage::Heartbeat) };

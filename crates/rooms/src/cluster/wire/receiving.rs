@@ -7,10 +7,8 @@ use wingbeat_channels::Payload;
 use wingbeat_channels::pubsub::Envelope;
 
 use super::{EnvelopeTarget, SessionId, Wire, WireSessions};
-use crate::cluster::fair_queue::FairQueue;
 use crate::cluster::message::{self, WireHead, WireMessage};
-use crate::cluster::session::{CallsAhead, Pacing, Role, SequenceCheck, WireSession};
-use crate::cluster::window::SendWindow;
+use crate::cluster::session::{CallsAhead, Role, SequenceCheck, WireSession};
 
 /// The result of `Wire::receive` for one envelope.
 #[derive(Default)]
@@ -79,7 +77,7 @@ impl Wire {
                     received.ended.push(earlier);
                 }
                 // The node that opens a session is its guest, so this node is the owner.
-                let session = sessions.entry(id).or_insert_with(|| WireSession::new(node.into(), Role::Owner));
+                let session = sessions.entry(id).or_insert_with(|| self.new_session(node.into(), Role::Owner));
                 self.handle_acks(id, session, head, has_space);
                 continue;
             }
@@ -147,9 +145,6 @@ impl Wire {
         head: &WireHead<WireMessage<'_>>,
         has_space: &dyn Fn() -> bool,
     ) {
-        if !head.ack && head.got.is_none() {
-            return;
-        }
         if head.ack {
             let ack = WireHead {
                 got: Some(session.received),
@@ -163,14 +158,8 @@ impl Wire {
         {
             *calls_ahead = if is_welcome { CallsAhead::Welcome } else { CallsAhead::Paused };
         }
-        // The other node uses acknowledgements, so the session has flow control from now on.
-        let new = || Pacing {
-            window: SendWindow::new(self.part_bytes()),
-            queue: FairQueue::new(self.part_bytes(), self.memory.queue()),
-        };
-        let pacing = session.pacing.get_or_insert_with(new);
         if let Some(number) = head.got {
-            pacing.window.handle_ack(number, Instant::now().into_std());
+            session.window.handle_ack(number, Instant::now().into_std());
             self.send_queued(id, session);
         }
     }

@@ -112,7 +112,7 @@ impl Script {
         World::begin(SeededRandom::new(random.next_u64()), truth);
         world(|world| {
             world.large_percent = if random.chance(10) { 60 } else { 3 };
-            (world.routes_by_topic, world.has_acks) = (random.chance(30), random.chance(85));
+            world.routes_by_topic = random.chance(30);
         });
         let clients =
             (0..random.within(2..5)).map(|_| BoardClient::new(random.index(topics), random.within(0..300))).collect();
