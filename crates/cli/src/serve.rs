@@ -13,7 +13,8 @@ use wingbeat::prelude::*;
 use wingbeat::token::Tokens;
 use wingbeat::transport::{Signal, Signals};
 use wingbeat_base::setting::{self, Leak, secret};
-use wingbeat_standalone::{CheckedOptions, Options as Standalone};
+use wingbeat_standalone::Options as Standalone;
+use wingbeat_standalone::hooks::CheckedOptions;
 
 use crate::exit::BoxError;
 use crate::inspect::{self, Access};
@@ -139,7 +140,7 @@ impl Serve {
         let endpoint = if has_chat { wingbeat_chat::endpoint(config) } else { Endpoint::new(config) };
         let endpoint = self.nodes.attach(endpoint, &mut rules)?;
         let application = if is_standalone {
-            let mut options = self.standalone.check(&api_keys)?;
+            let mut options = wingbeat_standalone::hooks::check(&self.standalone, &api_keys)?;
             rules.append(&mut options.rules);
             ServedApplication::Standalone(Box::new(options))
         } else if has_chat {

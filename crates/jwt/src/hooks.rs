@@ -1,7 +1,4 @@
-//! The hooks for `wingbeat-supabase`, and for this crate's tests. Applications must not use them: they may change in any
-//! release.
-//!
-//! No hook checks a token: only a [`Verifier`](crate::Verifier) does.
+//! Items for Wingbeat's other crates. They may change in any release.
 
 pub use crate::error::Cause;
 use crate::jwks;
@@ -9,6 +6,7 @@ pub use crate::jwks::{JwkError, why_unusable};
 pub use crate::key::{Key, MIN_SECRET_BYTES};
 pub use crate::published::{Published, read as read_published};
 pub use crate::times::seconds;
+pub use crate::verifier::{expires_at, verifier_from_keys, verify_and_show, verify_now};
 
 /// Reads a set of keys. Returns the `kid` of each key, with the key or the reason why it cannot be used.
 pub fn read_jwks(text: &str) -> Result<impl Iterator<Item = (Option<String>, Result<Key, JwkError>)>, JwkError> {

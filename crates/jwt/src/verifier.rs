@@ -51,8 +51,6 @@ pub struct Verifier {
     throttles: Arc<LogThrottles<Discriminant<Cause>>>,
 }
 
-wingbeat_base::unwind_safe!(Verifier);
-
 /// The claims of a valid token, and its expiry.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -138,6 +136,14 @@ impl Verifier {
         }
     }
 
+    /// Also accepts the signatures of the secrets and public keys that `other` was created with. Use it if both an
+    /// identity provider and your backend issue tokens. The key set URL and all other settings of `other` are ignored.
+    #[must_use]
+    pub fn or_keys_of(mut self, other: &Self) -> Self {
+        self.keys = self.keys.iter().chain(&*other.keys).cloned().collect();
+        self
+    }
+
     /// Adds an accepted value of `iss`, which must match exactly. Default: `iss` is not checked.
     #[must_use]
     pub fn with_issuer(mut self, issuer: impl Into<String>) -> Self {
@@ -208,7 +214,7 @@ impl Verifier {
         &self,
         token: impl Into<Option<&str>>,
     ) -> Result<Verified<T>, VerifyError> {
-        self.verify_and_show(token.into(), |_| {}).await
+        verify_and_show(self, token.into(), |_| {}).await
     }
 
     async fn check<T: DeserializeOwned>(
@@ -257,7 +263,7 @@ impl Verifier {
 
     fn check_claims(&self, token: &UnverifiedToken<'_>) -> Result<Verified<Map<String, Value>>, Cause> {
         let claims = token.parts.claims().ok_or_else(|| Cause::Claims("expected a JSON object".to_owned()))?;
-        Ok(Verified { expires_at: self.expires_at(&claims)?, claims })
+        Ok(Verified { expires_at: expires_at(self, &claims)?, claims })
     }
 
     fn log(&self, cause: &Cause) {
@@ -269,55 +275,43 @@ impl Verifier {
     }
 }
 
-/// For Wingbeat's other crates. Applications must not use these functions: they may change in any release.
-#[doc(hidden)]
-impl Verifier {
-    /// As [`verify`](Self::verify). If the token's signature is valid but its claims are refused, as after its expiry,
-    /// calls `show` with the JSON of the claims.
-    ///
-    /// # Errors
-    /// The token is invalid.
-    pub async fn verify_and_show<T: DeserializeOwned>(
-        &self,
-        token: Option<&str>,
-        show: impl FnOnce(&str),
-    ) -> Result<Verified<T>, VerifyError> {
-        self.check(token, show).await.inspect_err(|cause| self.log(cause)).map_err(VerifyError)
-    }
+/// Calls [`Verifier::verify`]. If the token's signature is valid but its claims are rejected, as after its expiry, calls
+/// `show` with the JSON of the claims.
+///
+/// # Errors
+/// The token is invalid.
+pub async fn verify_and_show<T: DeserializeOwned>(
+    verifier: &Verifier,
+    token: Option<&str>,
+    show: impl FnOnce(&str),
+) -> Result<Verified<T>, VerifyError> {
+    verifier.check(token, show).await.inspect_err(|cause| verifier.log(cause)).map_err(VerifyError)
+}
 
-    /// Also accepts the signatures of the secrets and public keys that `other` was created with.
-    #[must_use]
-    pub fn or_keys_of(mut self, other: &Self) -> Self {
-        self.keys = self.keys.iter().chain(&*other.keys).cloned().collect();
-        self
-    }
+/// Accepts tokens for any audience that are signed with one of `keys`, and have a string as `required_claim`.
+pub fn verifier_from_keys(keys: impl IntoIterator<Item = Key>, required_claim: &'static str) -> Verifier {
+    let mut verifier = Verifier::new(keys.into_iter().collect());
+    verifier.expected.audience_claim = None;
+    verifier.expected.text_claim = Some(required_claim);
+    verifier
+}
 
-    /// Accepts tokens for any audience that are signed with one of `keys`, and have a string as `required_claim`.
-    pub fn from_keys(keys: impl IntoIterator<Item = Key>, required_claim: &'static str) -> Self {
-        let mut verifier = Self::new(keys.into_iter().collect());
-        verifier.expected.audience_claim = None;
-        verifier.expected.text_claim = Some(required_claim);
-        verifier
-    }
+/// Verifies a token without a provider, and logs nothing. The caller trims the token and limits its size.
+///
+/// # Errors
+/// The token is invalid.
+pub fn verify_now(verifier: &Verifier, token: &str) -> Result<Verified<Map<String, Value>>, Cause> {
+    let token = UnverifiedToken::parse(token)?;
+    token.check_signature(&verifier.keys, WithoutKid::UnnamedKeys)?;
+    verifier.check_claims(&token)
+}
 
-    /// As [`verify`](Self::verify), but uses no provider and logs nothing. The caller trims the token and limits its
-    /// size.
-    ///
-    /// # Errors
-    /// The token is invalid.
-    pub fn verify_now(&self, token: &str) -> Result<Verified<Map<String, Value>>, Cause> {
-        let token = UnverifiedToken::parse(token)?;
-        token.check_signature(&self.keys, WithoutKid::UnnamedKeys)?;
-        self.check_claims(&token)
-    }
-
-    /// Checks claims whose signature was verified before, and returns the time from which they are refused.
-    ///
-    /// # Errors
-    /// They are not valid at this time.
-    pub fn expires_at(&self, claims: &Map<String, Value>) -> Result<SystemTime, Cause> {
-        self.expected.check(claims, SystemTime::now())
-    }
+/// Checks claims whose signature was verified before, and returns the time from which they are rejected.
+///
+/// # Errors
+/// They are not valid at this time.
+pub fn expires_at(verifier: &Verifier, claims: &Map<String, Value>) -> Result<SystemTime, Cause> {
+    verifier.expected.check(claims, SystemTime::now())
 }
 
 /// Prints no part of a key.

@@ -13,6 +13,7 @@ use std::time::Duration;
 use serde_json::value::RawValue;
 use wingbeat::channels::hooks::with_logged_cause;
 use wingbeat::jwt::Verifier;
+use wingbeat::jwt::hooks::verify_and_show;
 use wingbeat::phoenix::events;
 use wingbeat::prelude::*;
 
@@ -46,7 +47,7 @@ impl AccessRules {
         let no_key = || logged(Refusal::reason("this server has no key for tokens; connect without one"), None);
         let verifier = self.verifier.as_ref().ok_or_else(no_key)?;
         let mut signed_user = None;
-        let verified = verifier.verify_and_show::<Box<RawValue>>(token, |json| signed_user = self.names.user_in(json));
+        let verified = verify_and_show::<Box<RawValue>>(verifier, token, |json| signed_user = self.names.user_in(json));
         let verified = verified.await;
         let verified = verified.map_err(|error| match &signed_user {
             // The client learns only that its token is invalid.

@@ -23,14 +23,13 @@ use axum::http::{StatusCode, Uri};
 use axum::{Json, Router};
 use serde_json::json;
 
-#[doc(hidden)]
-pub use options::CheckedOptions;
 pub use options::Options;
 
 /// Items for Wingbeat's other crates. They may change in any release.
 #[doc(hidden)]
 pub mod hooks {
     pub use crate::options::base64_secrets::base64_secrets;
+    pub use crate::options::{CheckedOptions, check};
 }
 
 /// How many characters of an unknown path the 404 shows.

@@ -31,7 +31,7 @@ const PRESENCE_DIFF: &str = "presence_diff";
 pub(crate) const TOO_MANY_EVENTS: &str = "Too many messages per second";
 
 /// One client's channel, for a public or a private topic. Mounted by [`Supabase`](crate::Supabase::mount).
-pub struct RealtimeChannel<A> {
+pub(crate) struct RealtimeChannel<A> {
     grants: Grants,
     broadcaster: Broadcaster,
     presence: ClientPresence,

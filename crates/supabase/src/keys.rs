@@ -1,7 +1,6 @@
 //! The keys of a project. The verifier of `wingbeat-jwt` checks tokens with them; this file adds API keys and the error
 //! texts of Supabase Realtime.
 
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -29,9 +28,8 @@ pub struct Keys {
     /// API keys that are no tokens, with their claims.
     api_keys: Vec<(String, Claims)>,
     leeway: Duration,
-    /// The verifier for `secret`, `set` and `leeway`. `AssertUnwindSafe` keeps `Keys` usable in `catch_unwind`. That is
-    /// sound, because a verifier with fixed keys that logs nothing never changes.
-    verifier: Arc<AssertUnwindSafe<Verifier>>,
+    /// The verifier for `secret`, `set` and `leeway`.
+    verifier: Arc<Verifier>,
 }
 
 impl Keys {
@@ -131,7 +129,7 @@ impl Keys {
             return Err(TokenError::UnknownApiKey);
         }
         let kid = || decode_header(token).ok()?.kid;
-        let verified = self.verifier.verify_now(token).map_err(|cause| TokenError::from_cause(&cause, kid))?;
+        let verified = hooks::verify_now(&self.verifier, token).map_err(|cause| TokenError::from_cause(&cause, kid))?;
         Ok(Claims::new(verified.claims))
     }
 
@@ -141,15 +139,16 @@ impl Keys {
         if claims.exp().is_none() {
             return Ok(None);
         }
-        let end = self.verifier.expires_at(claims.all()).map_err(|cause| TokenError::from_cause(&cause, || None))?;
+        let end =
+            hooks::expires_at(&self.verifier, claims.all()).map_err(|cause| TokenError::from_cause(&cause, || None))?;
         Ok(Some(end.duration_since(SystemTime::now()).unwrap_or_default()))
     }
 }
 
-fn verifier(keys: impl IntoIterator<Item = Key>, leeway: Duration) -> Arc<AssertUnwindSafe<Verifier>> {
+fn verifier(keys: impl IntoIterator<Item = Key>, leeway: Duration) -> Arc<Verifier> {
     // `Keys::with_leeway` promises to round down, but a `Verifier` would round up.
     let leeway = Duration::from_secs(leeway.as_secs());
-    Arc::new(AssertUnwindSafe(Verifier::from_keys(keys, "role").with_leeway(leeway)))
+    Arc::new(hooks::verifier_from_keys(keys, "role").with_leeway(leeway))
 }
 
 impl Default for Keys {

@@ -16,8 +16,8 @@
 //!
 //! # Internals
 //!
-//! [`Supabase::mount`] mounts [`RealtimeSocket`], whose channels are [`RealtimeChannel`]s, and `BroadcastMount` for
-//! HTTP. The [`SupabaseV1`] and [`SupabaseV2`] serializers translate messages for both.
+//! [`Supabase::mount`] mounts [`RealtimeSocket`], whose channels are `RealtimeChannel`s, and `BroadcastMount` for
+//! HTTP. The `SupabaseV1` and `SupabaseV2` serializers translate messages for both.
 
 // Only `worker/post.rs` of the channels crate hands work to a worker, see `clippy.toml`.
 #![deny(clippy::disallowed_methods)]
@@ -45,13 +45,11 @@ mod system;
 mod topic;
 mod user_broadcast;
 
-pub use channel::RealtimeChannel;
 pub use claims::Claims;
 pub use dialect::Supabase;
 pub use keys::{KeyError, Keys, MIN_SECRET_BYTES, TokenError, sign};
 pub use limits::Limits;
 pub use policy::{Denied, Grants, Policy, policy_fn};
-pub use serializer::{SupabaseV1, SupabaseV2};
 pub use shared_keys::SharedKeys;
 pub use socket::RealtimeSocket;
 pub use topic::{private_topic, public_topic};

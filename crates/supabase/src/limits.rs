@@ -24,50 +24,22 @@ pub(crate) const SWEEP_EVERY: Duration = Duration::from_millis(100);
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Limits {
-    /// How many clients may be connected at once. Default: 10,000. Beyond it the server answers 429,
-    /// `Too many connected users`.
+    /// The value of [`with_max_concurrent_users`](Self::with_max_concurrent_users).
     pub max_concurrent_users: usize,
-    /// How many channels one client may join at once. Default: 100. Beyond it the join is refused with
-    /// `too many channels joined`.
-    pub max_channels_per_client: usize,
-    /// How many joins one client may send per second. Default: 100. Beyond it the join is refused with
-    /// `ClientJoinRateLimitReached`. The same limit applies to new tokens, but at least `max_channels_per_client` of
-    /// them are allowed. Beyond it the channel ends with `Too many access tokens per second`.
-    pub max_joins_per_second: u32,
-    /// How many broadcasts and presence events one client may send per second. Default: 100. Beyond it the channel ends
-    /// with `Too many messages per second`.
-    pub max_events_per_second: u32,
-    /// How many presence events one client may send in one channel within
-    /// [`client_presence_window`](Self::client_presence_window). Leaving and joining again does not reset the count.
-    /// They also count for `max_events_per_second`. Default: 30. Beyond it the channel ends with
-    /// `Client presence rate limit exceeded`.
-    pub max_client_presence_events_per_window: u32,
-    /// The time for `max_client_presence_events_per_window`. Default: 30 s.
-    pub client_presence_window: Duration,
-    /// The largest payload of a broadcast, in bytes. Default: 256 KiB. Beyond it the broadcast is refused with
-    /// `payload_size_exceeded`.
-    pub max_payload_bytes: usize,
-    /// The largest WebSocket message, in bytes; at least 64 KiB more than `max_payload_bytes`. Default: 5,000,000, as
-    /// on Supabase. Beyond it the server closes the connection with 1009. A broadcast that exceeds only
-    /// `max_payload_bytes` is refused with an error instead.
-    pub max_message_bytes: usize,
-    /// The largest data that a client may track, in bytes. Default: 16 KiB, because every member receives the data of
-    /// all. Beyond it the channel ends with `Track message size exceeded`.
-    pub max_presence_bytes: usize,
-    /// The longest presence key, in bytes. Default: 255. Beyond it the join is refused.
-    pub max_presence_key_bytes: usize,
-    /// How many messages all clients together may send through HTTP per second. Default: 1,000. Beyond it the server
-    /// answers 429.
-    pub max_http_messages_per_second: u32,
-    /// How many messages one client may send through HTTP per second, including refused ones. The server identifies the
-    /// client by the `sub` of its token, or else by its address. Default: 500. Beyond it the server answers 429.
-    pub max_http_messages_per_client_per_second: u32,
-    /// How many messages one HTTP request may have. Default: 100. Beyond it the server answers 422.
-    pub max_http_messages_per_request: usize,
-    /// The largest body of an HTTP request, in bytes. Default: 1 MiB. Beyond it the server answers 413.
-    pub max_body_bytes: usize,
-    /// How long a client may take to send the body of an HTTP request. Default: 10 s. Beyond it the server answers 408.
-    pub body_timeout: Duration,
+    pub(crate) max_channels_per_client: usize,
+    pub(crate) max_joins_per_second: u32,
+    pub(crate) max_events_per_second: u32,
+    pub(crate) max_client_presence_events_per_window: u32,
+    pub(crate) client_presence_window: Duration,
+    pub(crate) max_payload_bytes: usize,
+    pub(crate) max_message_bytes: usize,
+    pub(crate) max_presence_bytes: usize,
+    pub(crate) max_presence_key_bytes: usize,
+    pub(crate) max_http_messages_per_second: u32,
+    pub(crate) max_http_messages_per_client_per_second: u32,
+    pub(crate) max_http_messages_per_request: usize,
+    pub(crate) max_body_bytes: usize,
+    pub(crate) body_timeout: Duration,
 }
 
 impl Default for Limits {
@@ -98,67 +70,91 @@ impl Limits {
         Self::default()
     }
 
-    /// Sets how many clients may be connected at once.
+    /// Sets how many clients may be connected at once. Default: 10,000. Further clients get status 429 and `Too many
+    /// connected users`.
     #[must_use]
     pub fn with_max_concurrent_users(self, max_concurrent_users: usize) -> Self {
         Self { max_concurrent_users, ..self }
     }
 
-    /// Sets how many channels one client may join at once.
+    /// Sets how many channels one client may join at once. Default: 100. The server rejects further joins with `too
+    /// many channels joined`.
     #[must_use]
     pub fn with_max_channels_per_client(self, max_channels_per_client: usize) -> Self {
         Self { max_channels_per_client, ..self }
     }
 
-    /// Sets how many joins one client may send per second.
+    /// Sets how many joins one client may send per second. Default: 100. The server rejects further joins with
+    /// `ClientJoinRateLimitReached`.
+    ///
+    /// The same limit applies to new tokens, but a client may always renew the tokens of [all its
+    /// channels](Self::with_max_channels_per_client) in one second. If it sends more, the channel ends with `Too many
+    /// access tokens per second`.
     #[must_use]
     pub fn with_max_joins_per_second(self, max_joins_per_second: u32) -> Self {
         Self { max_joins_per_second, ..self }
     }
 
-    /// Sets how many broadcasts and presence events one client may send per second.
+    /// Sets how many broadcasts and presence events one client may send per second. Default: 100. If it sends more, the
+    /// channel ends with `Too many messages per second`.
     #[must_use]
     pub fn with_max_events_per_second(self, max_events_per_second: u32) -> Self {
         Self { max_events_per_second, ..self }
     }
 
-    /// Sets how many presence events one client may send in one channel within `window`.
+    /// Sets how many presence events one client may send in one channel within `window`. Default: 30 in 30 s. If it
+    /// sends more, the channel ends with `Client presence rate limit exceeded`.
+    ///
+    /// Leaving and rejoining does not reset the count. These events also count toward the [limit per
+    /// second](Self::with_max_events_per_second).
     #[must_use]
     pub fn with_client_presence(self, max_events: u32, window: Duration) -> Self {
         Self { max_client_presence_events_per_window: max_events, client_presence_window: window, ..self }
     }
 
-    /// Sets the largest payload of a broadcast, in bytes.
+    /// Sets the largest payload of a broadcast, in bytes. Default: 256 KiB. The server rejects a larger broadcast with
+    /// `payload_size_exceeded`.
     #[must_use]
     pub fn with_max_payload_bytes(self, max_payload_bytes: usize) -> Self {
         Self { max_payload_bytes, ..self }
     }
 
-    /// Sets the largest WebSocket message, in bytes. Beyond it the server closes the connection.
+    /// Sets the largest WebSocket message, in bytes. Default: 5,000,000, as on Supabase. A larger message closes the
+    /// connection with code 1009.
+    ///
+    /// The limit is always at least 64 KiB above the [largest payload](Self::with_max_payload_bytes). A broadcast that
+    /// exceeds only the payload limit gets an error instead.
     #[must_use]
     pub fn with_max_message_bytes(self, max_message_bytes: usize) -> Self {
         Self { max_message_bytes, ..self }
     }
 
     /// Sets the largest data that a client may track and the longest presence key, both in bytes.
+    ///
+    /// The default for the data is 16 KiB, because every member receives the data of all others. Larger data ends the
+    /// channel with `Track message size exceeded`. The default for the key is 255. The server rejects a join with a
+    /// longer key.
     #[must_use]
     pub fn with_max_presence_bytes(self, max_presence_bytes: usize, max_presence_key_bytes: usize) -> Self {
         Self { max_presence_bytes, max_presence_key_bytes, ..self }
     }
 
     /// Sets how many messages all clients together may send through HTTP per second, and how many one request may have.
+    /// Defaults: 1,000 and 100. The server returns 429 above the first limit, and 422 above the second.
     #[must_use]
     pub fn with_http_messages(self, per_second: u32, per_request: usize) -> Self {
         Self { max_http_messages_per_second: per_second, max_http_messages_per_request: per_request, ..self }
     }
 
-    /// Sets how many messages one client may send through HTTP per second.
+    /// Sets how many messages one client may send through HTTP per second, including rejected ones. Default: 500. Above
+    /// the limit, the server returns 429. It identifies a client by the `sub` of its token, or else by its address.
     #[must_use]
     pub fn with_max_http_messages_per_client_per_second(self, per_second: u32) -> Self {
         Self { max_http_messages_per_client_per_second: per_second, ..self }
     }
 
-    /// Sets the largest body of an HTTP request in bytes, and how long a client may take to send it.
+    /// Sets the largest body of an HTTP request in bytes, and how long a client may take to send it. Defaults: 1 MiB
+    /// and 10 s. The server returns 413 for a larger body, and 408 after the timeout.
     #[must_use]
     pub fn with_body(self, max_body_bytes: usize, body_timeout: Duration) -> Self {
         Self { max_body_bytes, body_timeout, ..self }

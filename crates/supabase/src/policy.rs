@@ -10,16 +10,15 @@ use crate::claims::Claims;
 
 /// What a client may do in a private channel.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Grants {
     /// The client receives broadcasts.
-    pub broadcast_read: bool,
+    pub(crate) broadcast_read: bool,
     /// The client may send broadcasts, through the channel or HTTP.
-    pub broadcast_write: bool,
+    pub(crate) broadcast_write: bool,
     /// The client receives presence events.
-    pub presence_read: bool,
+    pub(crate) presence_read: bool,
     /// The client may appear in the presence.
-    pub presence_write: bool,
+    pub(crate) presence_write: bool,
 }
 
 impl Grants {
@@ -32,7 +31,7 @@ impl Grants {
     pub const ALL: Self =
         Self { broadcast_read: true, broadcast_write: true, presence_read: true, presence_write: true };
 
-    /// Sets whether the client may receive broadcasts, and send them.
+    /// Sets whether the client may receive broadcasts, and send them through the channel or HTTP.
     #[must_use]
     pub const fn with_broadcast(self, read: bool, write: bool) -> Self {
         Self { broadcast_read: read, broadcast_write: write, ..self }

@@ -6,7 +6,6 @@
 //! clients without a replay, broadcasts do not pass through the channel.
 
 use std::collections::BTreeMap;
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ring::digest::{Context as Digest, SHA256};
@@ -73,11 +72,6 @@ pub(crate) enum ReplayState {
     /// twice.
     Live { replayed: Vec<Option<KeptAt>> },
 }
-
-// `RealtimeChannel` is public, contains a `ReplayState`, and has implemented `UnwindSafe` and `RefUnwindSafe` since
-// version 0.1.0. A panic ends the channel, so no code sees a replay that a panic has interrupted.
-impl UnwindSafe for ReplayState {}
-impl RefUnwindSafe for ReplayState {}
 
 impl ReplayState {
     /// Subscribes the channel to its topic. Must be called in `join`, so that no broadcast is missed between the join

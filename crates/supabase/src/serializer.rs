@@ -31,11 +31,11 @@ const METADATA: usize = 4;
 /// Version 1 of the protocol (`~> 1.0.0`): [`V1Json`]. It has no binary frames, so a client receives a `system` message
 /// with a warning in place of a broadcast of bytes.
 #[derive(Clone, Copy, Debug)]
-pub struct SupabaseV1;
+pub(crate) struct SupabaseV1;
 
 /// Version 2 of the protocol (`~> 2.0.0`): [`V2Json`], plus binary frames for broadcasts.
 #[derive(Clone, Copy, Debug)]
-pub struct SupabaseV2;
+pub(crate) struct SupabaseV2;
 
 impl Serializer for SupabaseV1 {
     fn decode_text<'a>(&self, text: &'a str, scratch: &'a mut Vec<u8>) -> Result<Message<'a>, DecodeError> {

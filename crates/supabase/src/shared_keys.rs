@@ -10,8 +10,6 @@ use crate::keys::Keys;
 #[derive(Clone, Debug)]
 pub struct SharedKeys(Arc<RwLock<Arc<Keys>>>);
 
-wingbeat_base::unwind_safe!(SharedKeys);
-
 impl SharedKeys {
     pub(crate) fn new(keys: Keys) -> Self {
         Self(Arc::new(RwLock::new(Arc::new(keys))))

@@ -93,7 +93,7 @@ pub struct Options {
     connection: ConnectionOptions,
 }
 
-/// Valid options, of which nothing has started yet. This type is for `wingbeat serve`, and may change in any release.
+/// Valid options, of which nothing has started yet.
 pub struct CheckedOptions {
     /// The settings, as lines for people. They show no secret.
     pub rules: Vec<String>,
@@ -105,6 +105,14 @@ pub struct CheckedOptions {
     histories: Vec<KeptTopics>,
     webhook: Option<(Webhook, Duration)>,
     state: Option<PathBuf>,
+}
+
+/// The first half of [`Options::mount`], which contacts nobody.
+///
+/// # Errors
+/// An option is missing or invalid.
+pub fn check(options: &Options, api_keys: &[&str]) -> Result<CheckedOptions, Box<dyn Error>> {
+    options.check(api_keys)
 }
 
 impl CheckedOptions {
@@ -187,9 +195,7 @@ impl Options {
         self.check(api_keys)?.mount(endpoint)
     }
 
-    /// The first half of [`mount`](Self::mount), which contacts nobody.
-    #[doc(hidden)]
-    pub fn check(&self, api_keys: &[&str]) -> Result<CheckedOptions, Box<dyn Error>> {
+    fn check(&self, api_keys: &[&str]) -> Result<CheckedOptions, Box<dyn Error>> {
         if self.api_listen.is_some() && api_keys.iter().all(|key| key.trim().is_empty()) {
             return Err(named("api-listen")("expected a key in WINGBEAT_API_KEY beside it, found none".into()).into());
         }
