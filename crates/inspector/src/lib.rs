@@ -32,6 +32,8 @@ mod recorder;
 pub mod replay;
 mod surrogates;
 mod tap;
+#[cfg(test)]
+mod tests;
 pub mod view;
 mod writer;
 

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use crate::replay::{Ignored, Pace, ReplayError, ReplayOptions, Session, compare, replay};
 use wingbeat_client::{ConnectOptions, Message, OwnedMessage, WebSocket};
-use wingbeat_inspector::replay::{Ignored, Pace, ReplayError, ReplayOptions, Session, compare, replay};
 use wingbeat_transport::{Config, Running, Server, SocketOptions, not_found};
 
-use crate::proxy::support::{RunningProxy, echo};
+use crate::tests::proxy::support::{RunningProxy, echo};
 
 /// Records a session with `target`: the client sends `said` and receives as many answers.
 async fn record(target: &str, path: &str, said: &[Message<'_>]) -> Session {

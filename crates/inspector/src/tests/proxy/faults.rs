@@ -4,12 +4,12 @@
 
 use std::time::Duration;
 
+use crate::faults::Faults;
+use crate::proxy::ProxyOptions;
+use crate::record::{Origin, Side};
+use crate::{Decision, RemoteError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use wingbeat_client::{ConnectOptions, DeflateConfig, EndCause, Message, OwnedMessage, Received, WebSocket};
-use wingbeat_inspector::faults::Faults;
-use wingbeat_inspector::proxy::ProxyOptions;
-use wingbeat_inspector::record::{Origin, Side};
-use wingbeat_inspector::{Decision, RemoteError};
 use wingbeat_transport::{Running, SocketOptions};
 
 use super::support::{RunningProxy, both_ends, echo, listen, read};

@@ -2,11 +2,11 @@
 //!
 //! A test called `ws_f19_..` covers row F19 of `conformance/rows/websocket.tsv`; `cargo xtask spec` finds it by name.
 
+use crate::proxy::{Proxy, ProxyOptions};
+use crate::record::Side;
+use crate::{Recorder, RecorderOptions};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use wingbeat_client::{ConnectOptions, DeflateConfig, Message, OwnedMessage, TlsOptions, WebSocket};
-use wingbeat_inspector::proxy::{Proxy, ProxyOptions};
-use wingbeat_inspector::record::Side;
-use wingbeat_inspector::{Recorder, RecorderOptions};
 use wingbeat_testkit::Identity;
 use wingbeat_transport::SocketOptions;
 use wingbeat_transport::listen::TlsConfig;

@@ -2,14 +2,14 @@
 //!
 //! A test called `cl_har4_..` covers row HAR4 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
 
-use serde_json::{Value, json};
-use wingbeat_inspector::{
+use crate::{
     format::{ReadError, har},
     record::{Connection, Entry, Frame, Side, Timestamp},
 };
+use serde_json::{Value, json};
 use wingbeat_websocket::MessageKind;
 
-use crate::recordings::sample;
+use crate::tests::recordings::sample;
 
 /// The sample's only entry in its HAR file.
 fn written() -> Value {
@@ -230,9 +230,9 @@ fn cl_har11_data_is_text_or_base64() {
 #[test]
 fn cl_har7_har8_har10_har11_files_of_others() {
     for (file, said, others) in [
-        (include_str!("fixtures/chromium.har"), vec![36, 64, 4], 1),
-        (include_str!("fixtures/mitmproxy.har"), vec![5, 4], 0),
-        (include_str!("fixtures/insomnia.har"), vec![], 0),
+        (include_str!("../../tests/fixtures/chromium.har"), vec![36, 64, 4], 1),
+        (include_str!("../../tests/fixtures/mitmproxy.har"), vec![5, 4], 0),
+        (include_str!("../../tests/fixtures/insomnia.har"), vec![], 0),
     ] {
         let entries = har::read(file).expect("a HAR");
         let Entry::Open(connection) = &entries[0] else { panic!("expected an opening, found {:?}", entries[0]) };
@@ -273,7 +273,7 @@ fn a_har_without_its_folder_says_where_its_messages_are() {
     let error = read(entry(101)).unwrap_err().to_string();
     assert!(error.starts_with(r#"the messages of a WebSocket are in the file "a.jsonl": "#), "{error}");
     let cut = format!(r#"{{"log":{{"entries":[{},{{"req"#, entry(101));
-    assert_eq!(wingbeat_inspector::format::read(cut.as_bytes()).unwrap_err().to_string(), error);
+    assert_eq!(crate::format::read(cut.as_bytes()).unwrap_err().to_string(), error);
     assert_eq!(read(entry(403)).unwrap().0.handshake.status, 403, "the file of a refusal has its body");
 }
 
@@ -281,6 +281,6 @@ fn a_har_without_its_folder_says_where_its_messages_are() {
 fn an_empty_attached_file_is_an_error() {
     let entry = json!({ "request": { "url": "ws://h/" }, "response": { "content": { "_file": "a.jsonl" } } });
     let har = json!({ "log": { "entries": [entry] } }).to_string();
-    let error = wingbeat_inspector::hooks::read_with_attached(har.as_bytes(), &mut |_| Ok(Vec::new())).unwrap_err();
+    let error = crate::hooks::read_with_attached(har.as_bytes(), &mut |_| Ok(Vec::new())).unwrap_err();
     assert!(error.to_string().ends_with(r#""a.jsonl": expected at least one message, found none"#), "{error}");
 }

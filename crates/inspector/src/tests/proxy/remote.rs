@@ -4,11 +4,11 @@
 
 use std::time::Duration;
 
+use crate::RemoteError;
+use crate::proxy::ProxyOptions;
+use crate::record::{Origin, Side};
 use tokio::io::AsyncWriteExt as _;
 use wingbeat_client::{ConnectOptions, DeflateConfig, Message, OwnedMessage, WebSocket};
-use wingbeat_inspector::RemoteError;
-use wingbeat_inspector::proxy::ProxyOptions;
-use wingbeat_inspector::record::{Origin, Side};
 use wingbeat_transport::SocketOptions;
 use wingbeat_websocket::{CloseCode, MessageKind};
 

@@ -2,9 +2,9 @@
 //!
 //! A test called `cl_in9_..` covers row IN9 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
 
-use wingbeat_inspector::record::{Connection, Entry, Frame, Handshake, Side, Timestamp};
-use wingbeat_inspector::view::Watcher;
-use wingbeat_inspector::{Recorder, RecorderOptions, Tape, format};
+use crate::record::{Connection, Entry, Frame, Handshake, Side, Timestamp};
+use crate::view::Watcher;
+use crate::{Recorder, RecorderOptions, Tape, format};
 use wingbeat_websocket::{FrameFinder, ProtocolError};
 
 /// Records the frames in `wire` as sent by `from`.

@@ -3,13 +3,13 @@
 //!
 //! A test called `cl_in10_..` covers row IN10 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
 
-use proptest::prelude::*;
-use wingbeat_inspector::{
+use crate::{
     format::{self, ReadError, har, ndjson, transcript},
     record::{Connection, Entry, Side},
 };
+use proptest::prelude::*;
 
-use crate::recordings::{any_recording, sample};
+use crate::tests::recordings::{any_recording, sample};
 
 fn as_ndjson(entries: &[Entry]) -> String {
     let mut out = Vec::new();
@@ -216,7 +216,7 @@ fn cl_in10_text_with_half_an_emoji_opens() {
 
 #[test]
 fn cl_in10_events_of_a_browser_are_read() {
-    let entries = format::read(include_bytes!("fixtures/devtools.ndjson")).expect("a recording");
+    let entries = format::read(include_bytes!("../../tests/fixtures/devtools.ndjson")).expect("a recording");
     let seen: Vec<_> = entries.iter().map(ndjson::line).collect();
     assert_eq!(
         seen,
@@ -293,8 +293,8 @@ proptest! {
     ) {
         survive(as_ndjson(&sample()).replace(from, to).as_bytes());
         survive(as_har(&sample()).replace(from, to).as_bytes());
-        survive(include_str!("fixtures/chromium.har").replace(from, to).as_bytes());
-        survive(include_str!("fixtures/devtools.ndjson").replace(from, to).as_bytes());
+        survive(include_str!("../../tests/fixtures/chromium.har").replace(from, to).as_bytes());
+        survive(include_str!("../../tests/fixtures/devtools.ndjson").replace(from, to).as_bytes());
     }
 
     /// Arbitrary bytes are read or rejected without a panic.

@@ -1,9 +1,9 @@
 //! Recordings for tests of the file formats: a small sample with every kind of entry, and generated ones. Generated
 //! frames have valid headers and increasing times, because files are checked and ordered when they are read.
 
+use crate::record::{Connection, End, Entry, Frame, Handshake, Message, Origin, Side, Tally, Timestamp};
 use bytes::Bytes;
 use proptest::{option, prelude::*};
-use wingbeat_inspector::record::{Connection, End, Entry, Frame, Handshake, Message, Origin, Side, Tally, Timestamp};
 use wingbeat_websocket::MessageKind;
 
 /// 2026-12-17T18:30:54Z, in microseconds.

@@ -4,14 +4,14 @@
 
 use std::sync::Arc;
 
+use crate::record::{Connection, Frame, Side, Timestamp};
+use crate::view::Watcher;
+use crate::{Recorder, RecorderOptions, Tap};
 use http::{Method, Request};
 use wingbeat_client::{CloseCode, ConnectOptions, Message, WebSocket};
-use wingbeat_inspector::record::{Connection, Frame, Side, Timestamp};
-use wingbeat_inspector::view::Watcher;
-use wingbeat_inspector::{Recorder, RecorderOptions, Tap};
 use wingbeat_transport::{Config, Context, DeflateConfig, Handler, Running, Server, SocketOptions, not_found};
 
-use crate::proxy::support::RunningProxy;
+use crate::tests::proxy::support::RunningProxy;
 
 struct Echo;
 

@@ -2,12 +2,12 @@
 
 use std::net::SocketAddr;
 
+use crate::proxy::{Proxy, ProxyOptions};
+use crate::record::{Connection, Frame};
+use crate::{Recorder, RecorderOptions};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
-use wingbeat_inspector::proxy::{Proxy, ProxyOptions};
-use wingbeat_inspector::record::{Connection, Frame};
-use wingbeat_inspector::{Recorder, RecorderOptions};
 use wingbeat_transport::{Config, Context, Handler, Message, Running, Server, SocketOptions, not_found};
 use wingbeat_websocket::handshake::{
     ClientHandshake, ClientOptions, HeadLimits, UpgradeRequest, WebSocketUri, parse_head, write_response_head,

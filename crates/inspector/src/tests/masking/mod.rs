@@ -2,14 +2,14 @@
 
 mod encoders;
 
+use crate::decode::Encoding;
+use crate::record::{Connection, Entry, Frame, Handshake, Side, Timestamp};
+use crate::view::{Watcher, meaning};
+use crate::{Recorder, RecorderOptions, format, hooks};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 use wingbeat_base::SeededRandom;
-use wingbeat_inspector::decode::Encoding;
-use wingbeat_inspector::record::{Connection, Entry, Frame, Handshake, Side, Timestamp};
-use wingbeat_inspector::view::{Watcher, meaning};
-use wingbeat_inspector::{Recorder, RecorderOptions, format, hooks};
 use wingbeat_websocket::{MessageKind, Opcode, RawFrame};
 
 use self::encoders::{carriers, compressed_etf, deflated, with_length};

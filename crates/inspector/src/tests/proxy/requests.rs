@@ -5,9 +5,9 @@
 
 use std::io::ErrorKind;
 
+use crate::proxy::ProxyOptions;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use wingbeat_inspector::proxy::ProxyOptions;
 
 use super::support::{RunningProxy, listen, read, read_head};
 

@@ -3,13 +3,13 @@
 //!
 //! A test called `cl_in12_..` covers row IN12 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
 
+use crate::decode::{
+    Decoded, Encoding, MAX_DECODED_BYTES, MAX_SUMMARY_BYTES, MAX_TOGETHER, Protocol, View, changes, decode,
+};
+use crate::record::{Message, Side};
 use bytes::Bytes;
 use proptest::prelude::*;
 use proptest::sample::select;
-use wingbeat_inspector::decode::{
-    Decoded, Encoding, MAX_DECODED_BYTES, MAX_SUMMARY_BYTES, MAX_TOGETHER, Protocol, View, changes, decode,
-};
-use wingbeat_inspector::record::{Message, Side};
 use wingbeat_websocket::MessageKind;
 
 fn message(kind: MessageKind, payload: impl Into<Vec<u8>>) -> Message {

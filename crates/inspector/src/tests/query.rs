@@ -7,14 +7,14 @@ use std::{
     ops::Deref,
 };
 
-use bytes::Bytes;
-use proptest::prelude::*;
-use serde_json::json;
-use wingbeat_inspector::{
+use crate::{
     decode::{Decoded, Protocol, decode},
     query::{Candidate, KEYS, MAX_DEPTH, MAX_QUERY_BYTES, MAX_TESTS, Query},
     record::{Connection, End, Frame, Handshake, Message, Origin, Side, Tally, Timestamp},
 };
+use bytes::Bytes;
+use proptest::prelude::*;
+use serde_json::json;
 use wingbeat_websocket::MessageKind;
 
 /// The decoded frames of two connections.

@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
+use crate::decode::{Exchange, Latencies, Protocol, Statistics, decode};
+use crate::record::{Frame, Message, Origin, Side, Timestamp};
 use bytes::Bytes;
-use wingbeat_inspector::decode::{Exchange, Latencies, Protocol, Statistics, decode};
-use wingbeat_inspector::record::{Frame, Message, Origin, Side, Timestamp};
 use wingbeat_websocket::MessageKind;
 
 const START: u64 = 1_797_000_000_000_000;

@@ -1,7 +1,7 @@
 //! Writes a value in each format and protocol that the inspector decodes.
 
+use crate::decode::Protocol;
 use serde_json::{Value, json};
-use wingbeat_inspector::decode::Protocol;
 use wingbeat_websocket::MessageKind;
 
 /// A way to send a value.
