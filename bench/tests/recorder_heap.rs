@@ -2,8 +2,8 @@
 //! counts for the whole process.
 
 use wingbeat_bench::heap::{CountingAllocator, live_bytes};
-use wingbeat_inspector::record::{Connection, Handshake, Side, Timestamp};
-use wingbeat_inspector::{Recorder, RecorderOptions, Tape};
+use wingbeat_inspector::RecorderOptions;
+use wingbeat_inspector::hooks::{Connection, Handshake, Recorder, Side, Tape, Timestamp};
 use wingbeat_websocket::RawFrame;
 
 const MAX_BYTES: usize = 4 << 20;

@@ -1,9 +1,8 @@
 //! Checks the inspector's search for secrets. It changes only the bytes that it lists as masked, and its list survives
 //! an export.
 
-use wingbeat_inspector::format::ndjson;
-use wingbeat_inspector::record::{Connection, Entry, Side, Timestamp};
-use wingbeat_inspector::{Recorder, RecorderOptions};
+use wingbeat_inspector::RecorderOptions;
+use wingbeat_inspector::hooks::{Connection, Entry, Recorder, Side, Timestamp, ndjson};
 use wingbeat_websocket::{Opcode, RawFrame};
 
 /// The input: the payload of a binary message.

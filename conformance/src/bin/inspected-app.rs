@@ -12,9 +12,8 @@ use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, Joined, LongPollOptions, MountOptions, Outcome, Params, Payload,
     Refusal, Routes, Socket, Topic, not_found,
 };
-use wingbeat_inspector::faults::Faults;
-use wingbeat_inspector::proxy::{Proxy, ProxyOptions};
-use wingbeat_inspector::{Access, Inspector, Recorder, RecorderOptions};
+use wingbeat_inspector::hooks::{Faults, Proxy, ProxyOptions, Recorder, proxy_inspector};
+use wingbeat_inspector::{Access, Inspector, RecorderOptions};
 
 /// A key for tests only. It has the required length.
 const SECRET_KEY_BASE: &str = "anchor-secret-key-base-0123456789abcdefghijklmnopqrstuvwxyzABCDEF";
@@ -101,7 +100,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let proxy = Proxy::bind("127.0.0.1:0", target.parse()?, recorder.clone(), options).await?;
     let proxied = proxy.local_addr();
     tokio::spawn(proxy.serve());
-    let inspector = Inspector::of_proxy(recorder, faults).with_title(&target).with_access(access);
+    let inspector = proxy_inspector(recorder, faults).with_title(&target).with_access(access);
     let page = inspector.mount(Endpoint::new(config())).start(not_found())?;
 
     println!("{}", json!({ "app": app.local_addr(), "proxy": proxied, "page": page.local_addr() }));

@@ -1,25 +1,22 @@
-//! Items for Wingbeat's other crates. They may change in any release.
+//! Items for the `wingbeat inspect` command. They may change in any release.
 
 use wingbeat_transport::observer::Redaction;
 
-use crate::format::{self, ReadError, Recording};
+pub use crate::decode::{Decoded, MAX_CHANGES, Protocol, View, changes};
+pub use crate::faults::{Faults, Rule, Rules};
+pub use crate::format::transcript::Transcript;
+pub use crate::format::{MAX_FILE_BYTES, ndjson, read_recording};
 use crate::masking::SecretNames;
-use crate::record::Entry;
+pub use crate::page::{generate_access, page_url, proxy_inspector, recording_inspector};
+pub use crate::proxy::{InvalidTarget, Proxy, ProxyOptions, Refused, Target};
+pub use crate::query::{KEYS, MAX_QUERY_BYTES, Query, QueryError};
+pub use crate::record::{Connection, End, Entry, Frame, Handshake, Side, Tally, Timestamp};
 use crate::recorder;
+pub use crate::recorder::{Follower, Recorder, Tape};
+pub use crate::replay::{Ignored, Pace, ReplayError, ReplayOptions, Session, Variable, compare, replay};
+pub use crate::view::{Row, Watcher, drawing, fields, meaning};
 
 /// Masks the usual secrets in the entries of a file, as a recorder would. Connections and frames keep their numbers.
 pub fn mask(entries: &mut [Entry]) {
     recorder::mask_entries(entries, &SecretNames::new(Redaction::default()));
-}
-
-/// The same as [`format::read_recording`], but calls `load` with the name of each file in which a HAR keeps messages.
-/// The name comes from the HAR, so `load` must check it, and limit the size of the files.
-///
-/// # Errors
-/// The same as [`format::read`], or an attached file cannot be read.
-pub fn read_with_attached(
-    bytes: &[u8],
-    load: &mut dyn FnMut(&str) -> Result<Vec<u8>, String>,
-) -> Result<Recording, ReadError> {
-    format::read_with_attached(bytes, load)
 }

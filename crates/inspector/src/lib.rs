@@ -1,6 +1,11 @@
 //! Records and displays every frame on WebSocket connections: inside a Wingbeat server, through a proxy in front of any
 //! server, or from a file.
 //!
+//! To show the connections of your server, mount an [`Inspector`]. The `wingbeat inspect` command runs the proxy and
+//! opens files.
+//!
+//! # Internals
+//!
 //! ```text
 //! a server's Observer ─┐                          ┌─► decode   interprets payloads
 //! proxy ───────────────┼─► Recorder ─► record ────┼─► query    filters frames
@@ -16,27 +21,25 @@
 #[doc = include_str!("../README.md")]
 struct Readme;
 
-pub mod decode;
-mod deprecated;
-pub mod faults;
-pub mod format;
+mod decode;
+mod faults;
+mod format;
 #[doc(hidden)]
 pub mod hooks;
 mod masking;
 mod page;
 mod problem;
-pub mod proxy;
-pub mod query;
-pub mod record;
+mod proxy;
+mod query;
+mod record;
 mod recorder;
-pub mod replay;
+mod replay;
 mod surrogates;
 mod tap;
 #[cfg(test)]
 mod tests;
-pub mod view;
+mod view;
 mod writer;
 
 pub use page::{Access, Inspector};
-pub use recorder::{Decision, Follower, Held, Recorder, RecorderOptions, Remote, RemoteError, Tape};
-pub use tap::Tap;
+pub use recorder::RecorderOptions;

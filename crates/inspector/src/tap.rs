@@ -12,17 +12,16 @@ use wingbeat_transport::{Cause, Closed, ConnectionHandle, EncodedMessage, Messag
 use wingbeat_websocket::{CloseCode, Message, ProtocolError, RawFrame};
 
 use crate::record::{Connection, Handshake, Side, Timestamp};
-use crate::{Recorder, Remote, RemoteError, Tape};
+use crate::recorder::{Recorder, Remote, RemoteError, Tape};
 
 /// The number of maps, each with its own lock, in which the tap looks up the recording of a connection. Each worker has
 /// its own map, unless there are more workers than maps, so workers rarely wait for each other. A power of two.
 const SHARDS: usize = 16;
 
-/// Records the connections of a server. Pass it to [`Server::with_observer`](wingbeat_transport::Server::with_observer)
-/// and, to record topics, to [`Endpoint::with_observer`](wingbeat_channels::Endpoint::with_observer). Clones share
+/// Records the connections of a server. It observes both the server and, for the topics, the endpoint. Clones share
 /// their state.
 #[derive(Clone)]
-pub struct Tap(Arc<TapInner>);
+pub(crate) struct Tap(Arc<TapInner>);
 
 struct TapInner {
     recorder: Recorder,
@@ -35,14 +34,14 @@ struct TapInner {
 impl Tap {
     /// Records all connections, except those to `own_path` and paths below it.
     #[must_use]
-    pub fn new(recorder: Recorder, own_path: Option<&str>) -> Self {
+    pub(crate) fn new(recorder: Recorder, own_path: Option<&str>) -> Self {
         let own_path = own_path.map(str::to_owned);
         Self(Arc::new(TapInner { recorder, own_path, shards: Default::default(), workers: OnceLock::new() }))
     }
 
     /// Asks `endpoint` for the socket id of each client and the size of its waiting output, and stores both with the
     /// recorded connections. After the first call the inspector can also send messages to clients. Cancel-safe.
-    pub async fn refresh(&self, endpoint: &EndpointHandle) {
+    pub(crate) async fn refresh(&self, endpoint: &EndpointHandle) {
         if let Some(workers) = endpoint.workers() {
             self.0.workers.get_or_init(|| workers.without_hold());
         }
@@ -55,7 +54,7 @@ impl Tap {
 
     /// The recorder that stores the connections.
     #[must_use]
-    pub fn recorder(&self) -> &Recorder {
+    pub(crate) fn recorder(&self) -> &Recorder {
         &self.0.recorder
     }
 

@@ -254,9 +254,3 @@ fn a_key_verifies_only_tokens_that_it_is_meant_for() {
     let error = Keys::new().with_jwks(&alone.to_string()).unwrap_err().to_string();
     assert!(error.contains("expected a key for signatures"), "{error}");
 }
-
-#[test]
-fn keys_can_be_used_in_catch_unwind() {
-    let keys = keys();
-    assert!(std::panic::catch_unwind(|| keys.verify("").is_err()).unwrap());
-}

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
-use wingbeat::inspector::format::MAX_FILE_BYTES;
+use wingbeat::inspector::hooks::MAX_FILE_BYTES;
 
 use crate::files;
 

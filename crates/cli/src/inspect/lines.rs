@@ -2,9 +2,7 @@
 
 use std::io::{self, BufWriter, ErrorKind, IsTerminal as _, Stdout, Write};
 
-use wingbeat::inspector::format::ndjson;
-use wingbeat::inspector::format::transcript::Transcript;
-use wingbeat::inspector::record::Entry;
+use wingbeat::inspector::hooks::{Entry, Transcript, ndjson};
 
 use crate::console::readable;
 use crate::exit::Failure;

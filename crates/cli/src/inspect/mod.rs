@@ -15,10 +15,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use wingbeat::inspector::faults::{Rule, Rules};
-use wingbeat::inspector::record::Entry;
-use wingbeat::inspector::replay::Variable;
-use wingbeat::inspector::{Inspector, Recorder, RecorderOptions, format, hooks};
+use wingbeat::inspector::hooks::{Entry, Recorder, Rule, Rules, Variable};
+use wingbeat::inspector::{RecorderOptions, hooks};
 
 pub(crate) use self::access::{Access, access, address, mount};
 use self::attached::AttachedFiles;
@@ -188,7 +186,7 @@ impl Inspect {
         }
         let recorder = Recorder::new(unlimited(self.show.recorder_options()));
         recorder.load(entries);
-        let inspector = || Inspector::of_recording(recorder.clone()).with_title(&self.what);
+        let inspector = || hooks::recording_inspector(recorder.clone()).with_title(&self.what);
         let _page = if self.show.wants_page() { Some(page::serve(inspector, self.show.page)?) } else { None };
         if self.show.tui {
             tui::run(recorder, &self.what).await?;
@@ -246,11 +244,11 @@ impl FaultArgs {
 /// Reads the recording in a file.
 fn read(path: &Path) -> Result<Vec<Entry>, Failure> {
     let failed = |error: &dyn std::fmt::Display| Failure::input(format!("{}: {error}", path.display()));
-    let file = File::open(path).and_then(|file| files::read(file, format::MAX_FILE_BYTES));
+    let file = File::open(path).and_then(|file| files::read(file, hooks::MAX_FILE_BYTES));
     let bytes = file.map_err(|error| failed(&error))?;
     let mut attached = AttachedFiles::new(path, bytes.len());
     let mut load = |name: &str| attached.read(name).map_err(|error| error.to_string());
-    let recording = hooks::read_with_attached(&bytes, &mut load).map_err(|error| failed(&error))?;
+    let recording = hooks::read_recording(&bytes, &mut load).map_err(|error| failed(&error))?;
     if recording.entries.is_empty() {
         return Err(failed(&"expected a recording with a WebSocket, found an empty one"));
     }

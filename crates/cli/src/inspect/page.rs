@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use axum::Router;
 use axum::response::Redirect;
 use axum::routing::get;
+use wingbeat::inspector::hooks::{generate_access, page_url};
 use wingbeat::inspector::{Access, Inspector};
 use wingbeat::{Config, Endpoint, Running};
 
@@ -24,7 +25,7 @@ pub(super) fn serve(inspector: impl Fn() -> Inspector, listen: Option<SocketAddr
     // With an address for other machines, the user has asked for a token that works from there.
     let access = match listen {
         Some(listen) if !listen.ip().is_loopback() => Access::Token(random()?),
-        _ => Access::generate(),
+        _ => generate_access(),
     };
     let start = |listen: SocketAddr| {
         let config = Config::new().with_listen(listen).with_threads(1).with_secret_key_base(secret.clone());
@@ -40,6 +41,6 @@ pub(super) fn serve(inspector: impl Fn() -> Inspector, listen: Option<SocketAddr
     let place = listen.unwrap_or(DEFAULT);
     let running = running.map_err(|error| Failure::input(format!("cannot serve the page at {place}: {error}")))?;
     let place = format!("http://{}", running.local_addr());
-    output::remark(format_args!("inspecting at {}", access.url(&place)));
+    output::remark(format_args!("inspecting at {}", page_url(&access, &place)));
     Ok(running)
 }

@@ -1,8 +1,8 @@
 //! Runs the proxy between clients and a server, and shows the frames that pass.
 
-use wingbeat::inspector::faults::Faults;
-use wingbeat::inspector::proxy::{InvalidTarget, Proxy, ProxyOptions, Target};
-use wingbeat::inspector::{Follower, Inspector, Recorder};
+use wingbeat::inspector::hooks::{
+    Faults, Follower, InvalidTarget, Proxy, ProxyOptions, Recorder, Target, proxy_inspector,
+};
 
 use super::lines::Printer;
 use super::refused::RefusalRemarks;
@@ -39,7 +39,7 @@ impl Inspect {
         let proxy = Proxy::bind(self.listen, target.clone(), recorder.clone(), options).await;
         let proxy = proxy.map_err(|error| Failure::input(format!("cannot listen at {}: {error}", self.listen)))?;
         output::remark(format_args!("http://{0} and ws://{0} lead to {target:?}", proxy.local_addr()));
-        let inspector = || Inspector::of_proxy(recorder.clone(), faults.clone()).with_title(&self.what);
+        let inspector = || proxy_inspector(recorder.clone(), faults.clone()).with_title(&self.what);
         let _page = if self.show.wants_page() { Some(page::serve(inspector, self.show.page)?) } else { None };
         let serve = proxy.serve_until(async {
             let _ = tokio::signal::ctrl_c().await;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use axum::http::uri::Authority;
 use parking_lot::Mutex;
-use wingbeat::inspector::proxy::Refused;
+use wingbeat::inspector::hooks::Refused;
 
 use crate::console::readable;
 

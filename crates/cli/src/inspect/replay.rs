@@ -3,8 +3,7 @@
 use std::io::{self, IsTerminal as _};
 use std::process::ExitCode;
 
-use wingbeat::inspector::record::Entry;
-use wingbeat::inspector::replay::{Ignored, Pace, ReplayError, ReplayOptions, Session, compare, replay};
+use wingbeat::inspector::hooks::{Entry, Ignored, Pace, ReplayError, ReplayOptions, Session, compare, replay};
 
 use super::{ReplayArgs, read};
 use crate::connection_args::ConnectionArgs;

@@ -21,7 +21,7 @@ const MAX_LATENCY: Duration = Duration::from_secs(3600);
 
 /// The kind of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Exchange {
+pub(crate) enum Exchange {
     /// A request of the application's protocol, matched by [`Decoded::request`] and [`Decoded::reply_to`]. If there are
     /// several answers, the first counts.
     Request,
@@ -33,14 +33,13 @@ pub enum Exchange {
 ///
 /// If two unanswered requests have the same name (their id in the protocol), only the later request is measured.
 #[derive(Debug)]
-pub struct Latencies {
+pub(crate) struct Latencies {
     max_unanswered: usize,
     /// For each unanswered request, its key in the map `unanswered`. Both maps always contain the same requests.
     numbers: HashMap<RequestKey, u64>,
     /// The unanswered requests, oldest first. The key is a counter that grows with each request.
     unanswered: BTreeMap<u64, Unanswered>,
     next: u64,
-    given_up: u64,
     /// Latencies in microseconds, by the side that answered and the kind of request.
     measured: HashMap<(Side, Exchange), Histogram<u32>>,
 }
@@ -57,49 +56,40 @@ struct RequestKey {
 
 /// A request without an answer so far. Some never get one, for example pushes without a reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unanswered {
+pub(crate) struct Unanswered {
     key: RequestKey,
     /// The [number](Frame::number) of its frame.
-    pub frame: u64,
+    pub(crate) frame: u64,
     /// The time of the request.
-    pub at: Timestamp,
+    pub(crate) at: Timestamp,
 }
 
 /// Latencies with three significant digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Percentiles {
-    /// The number of answers.
-    pub count: u64,
+pub(crate) struct Percentiles {
     /// 50 % of the answers took at most this time.
-    pub p50: Duration,
+    pub(crate) p50: Duration,
     /// 95 % of the answers took at most this time.
-    pub p95: Duration,
+    pub(crate) p95: Duration,
     /// 99 % of the answers took at most this time.
-    pub p99: Duration,
+    pub(crate) p99: Duration,
     /// The longest time.
-    pub max: Duration,
+    pub(crate) max: Duration,
 }
 
 impl Latencies {
     /// The default number of unanswered requests: 4096, which take at most 2 MiB.
-    pub const DEFAULT_MAX_UNANSWERED: usize = 4096;
+    pub(crate) const DEFAULT_MAX_UNANSWERED: usize = 4096;
 
     /// Stores at most `max_unanswered` requests without an answer. Beyond that the oldest is dropped.
     #[must_use]
-    pub fn new(max_unanswered: usize) -> Self {
-        Self {
-            max_unanswered,
-            numbers: HashMap::new(),
-            unanswered: BTreeMap::new(),
-            next: 0,
-            given_up: 0,
-            measured: HashMap::new(),
-        }
+    pub(crate) fn new(max_unanswered: usize) -> Self {
+        Self { max_unanswered, numbers: HashMap::new(), unanswered: BTreeMap::new(), next: 0, measured: HashMap::new() }
     }
 
     /// Processes a frame and its decoded message. If the frame answers a request, returns the latency. If it answers
     /// several, returns the latency of the first. Frames that a proxy dropped are ignored.
-    pub fn observe(&mut self, frame: &Frame, decoded: Option<&Decoded>) -> Option<Duration> {
+    pub(crate) fn observe(&mut self, frame: &Frame, decoded: Option<&Decoded>) -> Option<Duration> {
         if frame.origin == Origin::Dropped {
             return None;
         }
@@ -125,29 +115,22 @@ impl Latencies {
     }
 
     /// Removes the requests of a connection that has ended.
-    pub fn forget(&mut self, connection: u64) {
+    pub(crate) fn forget(&mut self, connection: u64) {
         self.numbers.retain(|key, _| key.connection != connection);
         self.unanswered.retain(|_, unanswered| unanswered.key.connection != connection);
     }
 
     /// The unanswered requests, the oldest first.
-    pub fn unanswered(&self) -> impl ExactSizeIterator<Item = &Unanswered> {
+    pub(crate) fn unanswered(&self) -> impl ExactSizeIterator<Item = &Unanswered> {
         self.unanswered.values()
-    }
-
-    /// The number of unanswered requests that are no longer measured, because too many were waiting or a later request
-    /// had the same id.
-    #[must_use]
-    pub const fn given_up(&self) -> u64 {
-        self.given_up
     }
 
     /// The latencies of answers by this side. `None` if there were none.
     #[must_use]
-    pub fn percentiles(&self, by: Side, exchange: Exchange) -> Option<Percentiles> {
+    pub(crate) fn percentiles(&self, by: Side, exchange: Exchange) -> Option<Percentiles> {
         let measured = self.measured.get(&(by, exchange))?;
         let at = |quantile| Duration::from_micros(measured.value_at_quantile(quantile));
-        Some(Percentiles { count: measured.len(), p50: at(0.5), p95: at(0.95), p99: at(0.99), max: at(1.0) })
+        Some(Percentiles { p50: at(0.5), p95: at(0.95), p99: at(0.99), max: at(1.0) })
     }
 
     fn add_request(&mut self, frame: &Frame, exchange: Exchange, name: &[u8]) {
@@ -159,14 +142,12 @@ impl Latencies {
         self.next += 1;
         if let Some(earlier) = self.numbers.insert(key.clone(), number) {
             self.unanswered.remove(&earlier);
-            self.given_up += 1;
         }
         self.unanswered.insert(number, Unanswered { key, frame: frame.number, at: frame.at });
         if self.unanswered.len() > self.max_unanswered
             && let Some((_, oldest)) = self.unanswered.pop_first()
         {
             self.numbers.remove(&oldest.key);
-            self.given_up += 1;
         }
     }
 
@@ -212,31 +193,19 @@ impl Default for Latencies {
 impl Unanswered {
     /// The id of the connection.
     #[must_use]
-    pub const fn connection(&self) -> u64 {
+    pub(crate) const fn connection(&self) -> u64 {
         self.key.connection
-    }
-
-    /// The side that sent the request.
-    #[must_use]
-    pub const fn from(&self) -> Side {
-        self.key.from
-    }
-
-    /// The kind of the request.
-    #[must_use]
-    pub const fn exchange(&self) -> Exchange {
-        self.key.exchange
     }
 
     /// The request's id in its protocol, such as Phoenix's ref, or the payload of the Ping.
     #[must_use]
-    pub fn name(&self) -> Cow<'_, str> {
+    pub(crate) fn name(&self) -> Cow<'_, str> {
         String::from_utf8_lossy(&self.key.name)
     }
 
     /// The time since the request.
     #[must_use]
-    pub const fn age(&self, now: Timestamp) -> Duration {
+    pub(crate) const fn age(&self, now: Timestamp) -> Duration {
         now.since(self.at)
     }
 }

@@ -29,12 +29,13 @@ use serde_json::Value;
 use crate::record::{Message, Side};
 use crate::surrogates::without_half_surrogates;
 
-pub use encoding::Encoding;
-pub use latency::{Exchange, Latencies, Percentiles, Unanswered};
-pub use protocol::{Protocol, UnknownProtocol, join_attachments};
-pub use statistics::{Compression, Gaps, Rates, Statistics};
-pub use summary::MAX_SUMMARY_BYTES;
-pub use view::{Change, HexLine, MAX_CHANGES, Text, View, changes};
+pub(crate) use encoding::Encoding;
+pub(crate) use latency::{Exchange, Latencies};
+pub use protocol::Protocol;
+pub(crate) use statistics::Statistics;
+#[cfg(test)]
+pub(crate) use summary::MAX_SUMMARY_BYTES;
+pub use view::{MAX_CHANGES, View, changes};
 
 pub(crate) use cursor::ByteCursor;
 use raw_message::RawMessage;
@@ -42,17 +43,17 @@ pub(crate) use summary::counted;
 
 /// Only this many bytes of a message are decoded: 256 KiB. For a longer message, that is enough to read the headers of
 /// most protocols, but not the complete payload.
-pub const MAX_DECODED_BYTES: usize = 256 << 10;
+pub(crate) const MAX_DECODED_BYTES: usize = 256 << 10;
 
 /// The number of protocol messages that are decoded from one WebSocket message: 64. Others are ignored.
-pub const MAX_TOGETHER: usize = 64;
+pub(crate) const MAX_TOGETHER: usize = 64;
 
 /// A decoded message.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Decoded {
     /// The name of the protocol, such as `Phoenix`, `Socket.IO`, `JSON` or `text`.
     pub protocol: &'static str,
-    /// A summary in one line of at most [`MAX_SUMMARY_BYTES`], without control characters.
+    /// A summary in one line of at most [`summary::MAX_SUMMARY_BYTES`], without control characters.
     pub summary: String,
     /// Whether it is a heartbeat.
     pub is_heartbeat: bool,
@@ -84,7 +85,7 @@ impl Decoded {
     /// Whether this Phoenix message belongs to a recovery: a join that asks for missed messages, or the server's event
     /// that says whether the history still has them.
     #[must_use]
-    pub fn is_recovery(&self) -> bool {
+    pub(crate) fn is_recovery(&self) -> bool {
         protocol::is_recovery(self)
     }
 
@@ -102,7 +103,7 @@ impl Decoded {
 /// The result depends only on the message. Where a protocol needs earlier messages for decoding, the result is a guess,
 /// which the protocol's [variant](Protocol) describes.
 #[must_use]
-pub fn decode(protocol: Option<Protocol>, from: Side, message: &Message) -> Decoded {
+pub(crate) fn decode(protocol: Option<Protocol>, from: Side, message: &Message) -> Decoded {
     let raw = RawMessage::new(from, message);
     // Browsers write and read unpaired surrogates in JSON, but `serde_json` rejects them, so decode a repaired copy
     // first. If the copy turns out to be plain text, use the original message, which must be shown unchanged.

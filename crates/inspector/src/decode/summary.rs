@@ -9,7 +9,7 @@ use super::Decoded;
 use super::written::as_written;
 
 /// The longest summary, in bytes: 240. Longer ones are cut and end with `…`.
-pub const MAX_SUMMARY_BYTES: usize = 240;
+pub(crate) const MAX_SUMMARY_BYTES: usize = 240;
 
 impl Decoded {
     /// A message of this protocol, without a summary yet.

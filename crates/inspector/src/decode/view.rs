@@ -85,7 +85,7 @@ impl<'a> View<'a> {
 
     /// The number of lines of the dump.
     #[must_use]
-    pub const fn hex_lines(self) -> usize {
+    pub(crate) const fn hex_lines(self) -> usize {
         self.0.len().div_ceil(LINE_BYTES)
     }
 
@@ -106,7 +106,7 @@ impl<'a> View<'a> {
 
     /// The payload in base64 with padding (RFC 4648 §4).
     #[must_use]
-    pub fn base64(self) -> String {
+    pub(crate) fn base64(self) -> String {
         STANDARD.encode(self.0)
     }
 }

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use wingbeat_websocket::CloseCode;
 
 use crate::record::Origin;
-use crate::{Decision, Held};
+use crate::recorder::{Decision, Held};
 
 /// The rule `throttle` sends a message a few bytes at a time. This is the interval between two such writes.
 const THROTTLE_INTERVAL: Duration = Duration::from_millis(50);

@@ -24,7 +24,7 @@ use super::message_codec::{DecodedMessage, MAX_MESSAGE_BYTES, MessageCodec};
 use super::queue::{FaultStep, QueuedStep, StepQueue};
 use super::rule::RuleAction;
 use crate::record::{Origin, Side};
-use crate::{Decision, Held};
+use crate::recorder::{Decision, Held};
 
 /// The maximum size of the delayed data of one side, in bytes. At this limit, the proxy stops reading from that side.
 const MAX_HELD_BYTES: usize = 4 << 20;

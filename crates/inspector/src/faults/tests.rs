@@ -8,9 +8,8 @@ use wingbeat_websocket::deflate::{Compression, DeflateConfig, DeflatePool};
 use wingbeat_websocket::{Connection, FrameFinder, MessageKind};
 
 use super::*;
-use crate::Decision;
 use crate::record::Origin;
-use crate::recorder::{agreed_deflate, reader};
+use crate::recorder::{Decision, agreed_deflate, reader};
 use crate::writer::new_writer;
 
 /// Passes the messages of one side through fault rules.

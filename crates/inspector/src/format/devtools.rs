@@ -63,11 +63,6 @@ struct EventConnection {
 }
 
 /// Reads a file of events. Other objects are an error.
-pub fn read(text: &str) -> Result<Vec<Entry>, ReadError> {
-    entries(super::of_whole_objects(text, |json| leniently(json, event))?)
-}
-
-/// The same as [`read`], but also tells whether the end of the file is missing.
 pub(super) fn read_events(text: &str) -> Result<Recording, ReadError> {
     let (events, cut_in_line) = super::of_objects(text, |json| leniently(json, event))?;
     Ok(Recording { entries: entries(events)?, cut_in_line })

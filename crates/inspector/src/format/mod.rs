@@ -7,8 +7,8 @@
 //! | [`devtools`]: events of Chromium's DevTools protocol | | yes | messages and handshakes |
 //! | [`transcript`]: text for people | yes | | a summary for people |
 //!
-//! The readers accept files that other programs have changed: in UTF-8 or UTF-16, with or without a byte order mark
-//! ([`text`]), joined into one list by `jq -s`, with whole numbers as `1.0`, times in milliseconds, or a missing end.
+//! The readers accept files that other programs have changed: in UTF-8 or UTF-16, with or without a byte order mark,
+//! joined into one list by `jq -s`, with whole numbers as `1.0`, times in milliseconds, or a missing end.
 //!
 //! Files can come from anyone, so their size is limited, and the data of each frame is checked.
 
@@ -16,17 +16,17 @@
 
 mod connection;
 mod date;
-pub mod devtools;
+mod devtools;
 mod frame;
-pub mod har;
+pub(crate) mod har;
 mod headers;
 mod masked;
 pub mod ndjson;
 mod objects;
-pub mod text;
-pub mod transcript;
+pub(crate) mod transcript;
 
 use serde::{Deserialize, de::IgnoredAny};
+use wingbeat_base::text;
 
 use self::objects::{JsonScanError, LocatedJson, Objects};
 use crate::record::Entry;
@@ -81,25 +81,14 @@ pub struct Recording {
 }
 
 /// Reads a recording in any of the formats. An empty file is an empty recording. If the end of the file is missing,
-/// returns the complete entries before it; [`read_recording`] also tells that the file is incomplete.
+/// the recording has the complete entries before it.
+///
+/// Calls `load` with the name of each file in which a HAR keeps messages. The name comes from the HAR, so `load` must
+/// check it, and limit the size of the files.
 ///
 /// # Errors
-/// The file is not a recording, or a part of it is invalid.
-pub fn read(bytes: &[u8]) -> Result<Vec<Entry>, ReadError> {
-    read_recording(bytes).map(|recording| recording.entries)
-}
-
-/// The same as [`read`], but also tells whether the end of the file is missing. The file may have any encoding of
-/// [`text`], and its objects may be in lines, over several lines, or in a list.
-///
-/// # Errors
-/// The same as [`read`].
-pub fn read_recording(bytes: &[u8]) -> Result<Recording, ReadError> {
-    read_with_attached(bytes, &mut har::no_folder)
-}
-
-/// The same as [`read_recording`], but gets the files in which a HAR keeps messages from `load`.
-pub(crate) fn read_with_attached(bytes: &[u8], load: &mut har::LoadFile<'_>) -> Result<Recording, ReadError> {
+/// The file is not a recording, a part of it is invalid, or an attached file cannot be read.
+pub fn read_recording(bytes: &[u8], load: &mut har::LoadFile<'_>) -> Result<Recording, ReadError> {
     if bytes.len() > MAX_FILE_BYTES {
         return Err(ReadError::TooLarge(bytes.len()));
     }

@@ -39,7 +39,6 @@ use serde::{Deserialize, Serialize};
 use wingbeat_websocket::MessageKind;
 
 use super::{
-    ReadError,
     connection::{ConnectionJson, EndJson},
     frame::{FrameJsonDetails, FrameOutline, SideName},
     is_default,
@@ -157,11 +156,6 @@ fn open(connection: &Connection) -> String {
 
 fn json(line: &impl Serialize) -> String {
     serde_json::to_string(line).expect("text and numbers have a form in JSON")
-}
-
-/// Reads all lines of a file. Empty lines are ignored. Objects over several lines or in a list are also accepted.
-pub fn read(text: &str) -> Result<Vec<Entry>, ReadError> {
-    super::of_whole_objects(text, entry)
 }
 
 /// Reads one line. The error tells what was expected and what was found.

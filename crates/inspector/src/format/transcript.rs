@@ -23,7 +23,7 @@ use crate::record::{Connection, End, Entry, Frame, Origin, Side, Timestamp};
 const MAX_SHOWN_BYTES: usize = 64;
 
 /// Writes a line for each entry. A fragmented message gets only one line, at its last frame.
-pub fn write(entries: &[Entry], out: impl io::Write) -> io::Result<()> {
+pub(crate) fn write(entries: &[Entry], out: impl io::Write) -> io::Result<()> {
     Transcript::default().write(entries, out)
 }
 

@@ -39,29 +39,27 @@ pub(super) struct AccessRequest<'r> {
     pub(super) is_forwarded: bool,
 }
 
-impl Access {
-    /// A [`LocalToken`](Self::LocalToken) with 128 random bits.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn generate() -> Self {
-        Self::LocalToken(format!("{:032x}", u128::from_ne_bytes(random_bytes())))
-    }
+/// An [`Access::LocalToken`] with 128 random bits.
+#[must_use]
+pub fn generate_access() -> Access {
+    Access::LocalToken(format!("{:032x}", u128::from_ne_bytes(random_bytes())))
+}
 
-    /// The URL of the page on the server at `origin`. The token is in the fragment, which browsers send neither to
-    /// servers nor in a `Referer`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn url(&self, origin: &str) -> String {
-        // A browser on this machine reaches a server that listens on all interfaces at the loopback address.
-        let origin = origin.replace("//0.0.0.0:", "//127.0.0.1:").replace("//[::]:", "//[::1]:");
-        match self {
-            Self::Loopback => format!("{origin}{PATH}"),
-            Self::LocalToken(token) | Self::Token(token) => {
-                format!("{origin}{PATH}#token={}", utf8_percent_encode(token, NOT_IN_FRAGMENT))
-            }
+/// The URL of the page on the server at `origin`. The token is in the fragment, which browsers send neither to servers
+/// nor in a `Referer`.
+#[must_use]
+pub fn page_url(access: &Access, origin: &str) -> String {
+    // A browser on this machine reaches a server that listens on all interfaces at the loopback address.
+    let origin = origin.replace("//0.0.0.0:", "//127.0.0.1:").replace("//[::]:", "//[::1]:");
+    match access {
+        Access::Loopback => format!("{origin}{PATH}"),
+        Access::LocalToken(token) | Access::Token(token) => {
+            format!("{origin}{PATH}#token={}", utf8_percent_encode(token, NOT_IN_FRAGMENT))
         }
     }
+}
 
+impl Access {
     /// Whether this visitor may load the page.
     pub(super) fn allows_page(&self, visitor: &AccessRequest<'_>) -> bool {
         match self {
@@ -135,9 +133,9 @@ mod tests {
     #[test]
     fn the_url_works_in_a_local_browser() {
         let access = Access::Token("a+b c".into());
-        assert_eq!(access.url("http://0.0.0.0:80"), "http://127.0.0.1:80/inspector#token=a%2Bb%20c");
-        assert_eq!(access.url("https://[::]:443"), "https://[::1]:443/inspector#token=a%2Bb%20c");
-        assert_ne!(Access::generate().url(""), Access::generate().url(""));
+        assert_eq!(page_url(&access, "http://0.0.0.0:80"), "http://127.0.0.1:80/inspector#token=a%2Bb%20c");
+        assert_eq!(page_url(&access, "https://[::]:443"), "https://[::1]:443/inspector#token=a%2Bb%20c");
+        assert_ne!(page_url(&generate_access(), ""), page_url(&generate_access(), ""));
     }
 
     #[test]

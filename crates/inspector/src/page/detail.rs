@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use wingbeat_websocket::Opcode;
 
 use super::request_handler::PageError;
-use crate::Recorder;
 use crate::decode::{Decoded, Protocol, View, changes};
 use crate::record::{Connection, Frame};
+use crate::recorder::Recorder;
 use crate::view::{Row, fields, meaning};
 
 /// The maximum number of lines in a hexadecimal dump. With 16 bytes per line, they show 64 KiB.

@@ -7,10 +7,11 @@ use serde_json::{Value, json};
 
 use super::request::ExportFormat;
 use super::request_handler::PageError;
+use crate::format;
 use crate::query::Query;
 use crate::record::{Entry, Frame, Side};
+use crate::recorder::Recorder;
 use crate::view::Watcher;
-use crate::{Recorder, format};
 
 /// The size of a piece.
 const PIECE_BYTES: usize = 512 << 10;

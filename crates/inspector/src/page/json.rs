@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 
 use std::time::Duration;
 
-use crate::Held;
 use crate::query::KEYS;
 use crate::record::{Connection, Tally};
+use crate::recorder::Held;
 use crate::view::name_of_close;
 
 /// The keys of filters.

@@ -20,10 +20,11 @@ use std::sync::Arc;
 
 use wingbeat_channels::{Endpoint, MountOptions, hooks};
 
-pub use self::access::Access;
+pub use self::access::{Access, generate_access, page_url};
 use self::socket::InspectorSocket;
 use crate::faults::Faults;
-use crate::{Recorder, RecorderOptions, Tap};
+use crate::recorder::{Recorder, RecorderOptions};
+use crate::tap::Tap;
 
 /// The path of the page. Its other files are below this path.
 const PATH: &str = "/inspector";
@@ -76,24 +77,11 @@ impl Inspector {
     /// Shows all connections of the endpoint in which it is mounted, except those of the page itself. The page can
     /// also send messages to clients, kick them and disconnect them.
     ///
-    /// The inspector follows both [`RecorderOptions::redaction`] and the endpoint's own
-    /// [`Redaction`](wingbeat_transport::observer::Redaction). If `RecorderOptions::redaction` is `None`, the inspector masks no
-    /// payloads.
+    /// The inspector masks secrets by the rules of [`RecorderOptions::with_redaction`], and by the endpoint's own
+    /// [`Redaction`](wingbeat_transport::observer::Redaction). With `with_redaction(None)`, it masks no payloads.
     #[must_use]
     pub fn of_server(options: RecorderOptions) -> Self {
         Self::new(Recorder::new(options), RecordingSource::Server, "this server")
-    }
-
-    /// Shows the recording of a [proxy](crate::proxy), and can change its rules.
-    #[must_use]
-    pub fn of_proxy(recorder: Recorder, faults: Faults) -> Self {
-        Self::new(recorder, RecordingSource::Proxy(faults), "a proxy")
-    }
-
-    /// Shows a [loaded](Recorder::load) recording.
-    #[must_use]
-    pub fn of_recording(recorder: Recorder) -> Self {
-        Self::new(recorder, RecordingSource::File, "a recording")
     }
 
     fn new(recorder: Recorder, source: RecordingSource, title: &str) -> Self {
@@ -113,12 +101,6 @@ impl Inspector {
         self
     }
 
-    /// The recorder whose recording is shown.
-    #[must_use]
-    pub fn recorder(&self) -> &Recorder {
-        &self.recorder
-    }
-
     /// Mounts the page at `/inspector`, with its files and its socket below that path.
     ///
     /// An endpoint can have only one [observer](wingbeat_transport::Server::with_observer). If the page shows this
@@ -127,7 +109,7 @@ impl Inspector {
     pub fn mount<A: Send + Sync + 'static>(self, mut endpoint: Endpoint<A>) -> Endpoint<A> {
         let Self { recorder, mut access, title, source } = self;
         if let Access::Loopback = access {
-            access = Access::generate();
+            access = generate_access();
             let access = access.clone();
             endpoint = endpoint.with_server(|server| server.with_start_hook(move |origin| announce(&access, origin)));
         }
@@ -148,8 +130,20 @@ impl Inspector {
     }
 }
 
+/// An inspector that shows the recording of a proxy, and can change its rules.
+#[must_use]
+pub fn proxy_inspector(recorder: Recorder, faults: Faults) -> Inspector {
+    Inspector::new(recorder, RecordingSource::Proxy(faults), "a proxy")
+}
+
+/// An inspector that shows a [loaded](Recorder::load) recording.
+#[must_use]
+pub fn recording_inspector(recorder: Recorder) -> Inspector {
+    Inspector::new(recorder, RecordingSource::File, "a recording")
+}
+
 /// Prints the URL with a generated token. It does not go to the log, which may be off or be sent elsewhere. Inside
 /// another server, the endpoint does not know its origin, so this prints only the path.
 fn announce(access: &Access, origin: Option<String>) {
-    let _ = writeln!(std::io::stderr(), "inspecting at {}", access.url(&origin.unwrap_or_default()));
+    let _ = writeln!(std::io::stderr(), "inspecting at {}", page_url(access, &origin.unwrap_or_default()));
 }

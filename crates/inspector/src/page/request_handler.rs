@@ -12,7 +12,7 @@ use super::request::{HoldVerdict, InspectorRequest, SentKind};
 use super::traffic::Traffic;
 use super::{PageContext, RecordingSource, detail, json};
 use crate::faults::Rules;
-use crate::{Decision, RemoteError};
+use crate::recorder::{Decision, RemoteError};
 
 /// An error message for the page.
 #[derive(Debug)]

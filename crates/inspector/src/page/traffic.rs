@@ -10,8 +10,8 @@ use wingbeat_websocket::Opcode;
 use super::presences::TopicPresences;
 use crate::decode::{Exchange, Latencies, Protocol, Statistics};
 use crate::record::{Connection, Entry, Frame, Side, Tally, Timestamp};
+use crate::recorder::{Follower, Recorder};
 use crate::view::meaning;
-use crate::{Follower, Recorder};
 
 /// The number of topics that are counted. Others are ignored.
 const MAX_TOPICS: usize = 10_000;
@@ -107,7 +107,7 @@ impl Traffic {
             *protocol = Protocol::sniff(frame.from, message);
         }
         let decoded = meaning(*protocol, frame);
-        self.statistics.observe(frame, Some(&decoded));
+        self.statistics.observe(frame);
         let latency = self.latencies.observe(frame, Some(&decoded));
         let is_pong_of_client = frame.opcode == Opcode::Pong as u8 && frame.from == Side::Client;
         if is_pong_of_client && let Some(latency) = latency {
@@ -164,14 +164,14 @@ impl Traffic {
         let kinds = [("text", 1), ("binary", 2), ("continuation", 0), ("close", 8), ("ping", 9), ("pong", 10)];
         let kinds: serde_json::Map<_, _> =
             kinds.iter().map(|(name, opcode)| ((*name).to_owned(), self.statistics.frames(*opcode).into())).collect();
-        let [client, server] = [Side::Client, Side::Server].map(|side| self.statistics.compression(side));
+        let compression = self.statistics.compression();
         json!({
             "seconds": seconds.collect::<Vec<_>>(),
             "latency": self.latency(),
             "kinds": kinds,
             "compression": {
-                "wire": client.wire_bytes + server.wire_bytes,
-                "message": client.message_bytes + server.message_bytes,
+                "wire": compression.wire_bytes,
+                "message": compression.message_bytes,
             },
         })
     }

@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use wingbeat_websocket::{CloseCode, CloseFrame, MessageKind};
 
 use crate::record::Side;
+use crate::recorder::{Decision, Held, Remote, RemoteError};
 use crate::writer::new_writer;
-use crate::{Decision, Held, Remote, RemoteError};
 
 /// The maximum total size of waiting commands, in bytes.
 const MAX_WAITING_BYTES: usize = 16 << 20;

@@ -13,9 +13,9 @@ use wingbeat_client::Io;
 
 use super::commands::InjectedBytes;
 use super::frame_observer::FrameObserver;
-use crate::Remote as _;
 use crate::faults::{FaultStep, Shaper};
 use crate::record::{Origin, Side};
+use crate::recorder::Remote as _;
 
 /// The size of a read, which also limits the output that can wait.
 const READ_BYTES: usize = 64 << 10;

@@ -4,8 +4,8 @@
 use wingbeat_websocket::{FrameFinder, Opcode, RawFrame};
 
 use super::commands::ProxyCommands;
-use crate::Tape;
 use crate::record::{Origin, Side, Timestamp};
+use crate::recorder::Tape;
 
 /// Records the frames of one direction.
 pub(super) struct FrameObserver {
@@ -117,7 +117,7 @@ impl FrameObserver {
 mod tests {
     use super::*;
     use crate::record::{Connection, Frame};
-    use crate::{Recorder, RecorderOptions};
+    use crate::recorder::{Recorder, RecorderOptions};
 
     /// The frames that are recorded when the server sends `wire` in pieces, before and after the end of the stream.
     fn recorded(wire: &[u8], piece_bytes: usize) -> [Vec<Frame>; 2] {

@@ -12,22 +12,8 @@
 //! - **Clients stay on the proxy.** Redirects, cookies and other response headers with the target's address get that of
 //!   the proxy instead, unless the target has a path.
 //! - **Frames pass unchanged**, byte for byte, including invalid ones and those of unknown extensions. They are only
-//!   compressed, masked or fragmented again if a rule or the [inspector](crate::Remote) changes them.
+//!   compressed, masked or fragmented again if a rule or the [inspector](crate::recorder::Remote) changes them.
 //! - **It limits its memory.** It reads from one side only as fast as the other side accepts the data.
-//!
-//! ```no_run
-//! use wingbeat_inspector::proxy::{Proxy, ProxyOptions};
-//! use wingbeat_inspector::{Recorder, RecorderOptions};
-//!
-//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-//! let recorder = Recorder::new(RecorderOptions::default());
-//! let target = "http://127.0.0.1:4000".parse()?;
-//! let proxy = Proxy::bind("127.0.0.1:4001", target, recorder.clone(), ProxyOptions::default()).await?;
-//! println!("ws://{} leads to the server", proxy.local_addr());
-//! proxy.serve().await;
-//! # Ok(())
-//! # }
-//! ```
 
 mod commands;
 mod direction;
@@ -53,7 +39,7 @@ use wingbeat_base::warn_throttled;
 
 pub use self::options::{ProxyOptions, Refused};
 pub use self::target::{InvalidTarget, Target};
-use crate::Recorder;
+use crate::recorder::Recorder;
 
 /// The pause after a failure to accept a connection, for example because too many files are open.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(200);

@@ -24,7 +24,7 @@ type RefusalFn = dyn Fn(Refused<'_>) + Send + Sync;
 
 /// A function that is called for each refused request.
 #[derive(Clone, Default)]
-pub(super) struct RefusalCallback(Option<Arc<RefusalFn>>);
+pub(crate) struct RefusalCallback(Option<Arc<RefusalFn>>);
 
 impl RefusalCallback {
     pub(super) fn call(&self, refused: Refused<'_>) {
@@ -65,12 +65,12 @@ pub struct ProxyOptions {
     pub head_timeout: Duration,
     /// How long one side may be silent after the other has closed its connection, or after both were told to close.
     /// Then its connection is closed. Default: 10 min, because a slow side may still be reading from the kernel's
-    /// buffers, which the proxy cannot see. After both were told to close, the default is 5 s.
+    /// buffers, which the proxy cannot see. After both were told to close, the timeout is at most 5 s.
     pub close_timeout: Duration,
     /// How much of the body of a refused handshake is recorded, in bytes. The client receives all of it. Default: 64
     /// KiB.
     pub max_refusal_bytes: usize,
-    pub(super) refused: RefusalCallback,
+    pub(crate) refused: RefusalCallback,
 }
 
 /// Shows only the names of the headers, because their values identify a user.
@@ -98,19 +98,6 @@ impl ProxyOptions {
         Self { dial, ..self }
     }
 
-    /// Sets the certificate for TLS with clients.
-    #[must_use]
-    pub fn with_tls(self, tls: TlsConfig) -> Self {
-        Self { tls: Some(tls), ..self }
-    }
-
-    /// Allows another name for the proxy.
-    #[must_use]
-    pub fn with_name(mut self, name: &str) -> Self {
-        self.names.push(name.to_owned());
-        self
-    }
-
     /// Sets headers for each request.
     #[must_use]
     pub fn with_headers(self, headers: HeaderMap) -> Self {
@@ -128,27 +115,7 @@ impl ProxyOptions {
     pub fn on_refused(self, tell: impl Fn(Refused<'_>) + Send + Sync + 'static) -> Self {
         Self { refused: RefusalCallback(Some(Arc::new(tell))), ..self }
     }
-
-    /// Sets the number of clients at the same time.
-    #[must_use]
-    pub fn with_max_connections(self, max_connections: usize) -> Self {
-        Self { max_connections, ..self }
-    }
-
-    /// Sets how long one side may be silent after the other has closed its connection.
-    #[must_use]
-    pub fn with_close_timeout(self, close_timeout: Duration) -> Self {
-        Self { close_timeout, ..self }
-    }
-
-    /// Sets how much of the body of a refused handshake is recorded, in bytes.
-    #[must_use]
-    pub fn with_max_refusal_bytes(self, max_refusal_bytes: usize) -> Self {
-        Self { max_refusal_bytes, ..self }
-    }
 }
-
-pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 impl Default for ProxyOptions {
     fn default() -> Self {
@@ -160,7 +127,7 @@ impl Default for ProxyOptions {
             faults: Faults::default(),
             max_connections: 10_000,
             head_timeout: Duration::from_secs(30),
-            close_timeout: CLOSE_TIMEOUT,
+            close_timeout: Duration::from_secs(10 * 60),
             max_refusal_bytes: 64 << 10,
             refused: RefusalCallback::default(),
         }

@@ -14,14 +14,13 @@ use super::ProxyContext;
 use super::commands::ProxyCommands;
 use super::direction::{BrokenStream, DirectionEnd, DirectionStage, TunnelDirection};
 use super::frame_observer::FrameObserver;
-use super::options::CLOSE_TIMEOUT;
-use crate::Tape;
 use crate::faults::Shaper;
 use crate::record::{Side, Timestamp};
+use crate::recorder::Tape;
 
 /// The recorded reason if the inspector closed the connection.
 const CLOSED: &str = "the inspector closed the connection";
-/// The default close timeout if the inspector itself ends the connection, so that nothing is left to deliver.
+/// The longest close timeout if the inspector itself ends the connection, so that nothing is left to deliver.
 const SHORT_CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An open WebSocket between a client and the target.
@@ -169,8 +168,8 @@ impl Tunnel {
     fn poll_close_timer(&mut self, cx: &mut Context<'_>, is_by_inspector: bool) -> Poll<()> {
         let timer = self.close_timer.get_or_insert_with(|| Box::pin(sleep(self.close_timeout)));
         let soon = Instant::now() + SHORT_CLOSE_TIMEOUT;
-        // If the inspector has closed or stalled the connection, wait less, unless `close_timeout` is not the default.
-        if is_by_inspector && self.close_timeout == CLOSE_TIMEOUT && soon < timer.deadline() {
+        // If the inspector has closed or stalled the connection, wait less.
+        if is_by_inspector && soon < timer.deadline() {
             timer.as_mut().reset(soon);
         }
         timer.as_mut().poll(cx)
@@ -186,7 +185,7 @@ mod tests {
 
     use super::*;
     use crate::proxy::ProxyOptions;
-    use crate::{Recorder, RecorderOptions};
+    use crate::recorder::{Recorder, RecorderOptions};
 
     #[tokio::test]
     async fn a_reset_of_one_side_ends_the_other_without_a_timeout() {

@@ -34,7 +34,8 @@ mod token;
 use std::{fmt, ops::Deref, str::FromStr};
 
 pub use error::QueryError;
-pub use key::{Choice, KEYS, Key};
+pub use key::KEYS;
+use key::{Choice, Key};
 use term::QueryTerm;
 
 use crate::{
@@ -46,14 +47,14 @@ use crate::{
 pub const MAX_QUERY_BYTES: usize = 4096;
 
 /// The maximum number of conditions in a filter. They are limited because each may need a regular expression.
-pub const MAX_TESTS: usize = 64;
+pub(crate) const MAX_TESTS: usize = 64;
 
 /// The deepest nesting of parentheses and negations.
-pub const MAX_DEPTH: usize = 32;
+pub(crate) const MAX_DEPTH: usize = 32;
 
 /// A frame, with everything that a filter can check.
 #[derive(Clone, Copy)]
-pub struct Candidate<'c> {
+pub(crate) struct Candidate<'c> {
     /// The current state of its connection.
     pub connection: &'c Connection,
     /// The frame.
@@ -75,7 +76,7 @@ impl Query {
 
     /// Whether the frame matches.
     #[must_use]
-    pub fn matches(&self, candidate: &Candidate<'_>) -> bool {
+    pub(crate) fn matches(&self, candidate: &Candidate<'_>) -> bool {
         self.0.holds(candidate)
     }
 

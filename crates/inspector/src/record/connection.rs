@@ -83,7 +83,7 @@ impl Handshake {
 
     /// The first request header with this name. Upper and lower case are equal.
     #[must_use]
-    pub fn request_header(&self, name: &str) -> Option<&str> {
+    pub(crate) fn request_header(&self, name: &str) -> Option<&str> {
         field(&self.request, name)
     }
 

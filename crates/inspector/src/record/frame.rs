@@ -29,7 +29,7 @@ impl Side {
 
     /// The other side.
     #[must_use]
-    pub const fn peer(self) -> Self {
+    pub(crate) const fn peer(self) -> Self {
         match self {
             Self::Client => Self::Server,
             Self::Server => Self::Client,
@@ -125,7 +125,7 @@ pub struct Message {
 impl Frame {
     /// The opcode; `None` if RFC 6455 does not define it.
     #[must_use]
-    pub fn known_opcode(&self) -> Option<Opcode> {
+    pub(crate) fn known_opcode(&self) -> Option<Opcode> {
         Opcode::from_bits(self.opcode)
     }
 
@@ -156,8 +156,8 @@ impl Frame {
 
     /// The frame as a `RawFrame`, which can be encoded to bytes again. `None` if the header was not recorded, or if
     /// the payload is incomplete or has a secret.
-    #[must_use]
-    pub fn as_raw(&self) -> Option<RawFrame<'_>> {
+    #[cfg(test)]
+    pub(crate) fn as_raw(&self) -> Option<RawFrame<'_>> {
         if !self.has_header() || !self.masked.is_empty() {
             return None;
         }

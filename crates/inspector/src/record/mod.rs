@@ -5,7 +5,8 @@ mod frame;
 mod timestamp;
 
 pub use connection::{Connection, End, Handshake, Tally};
-pub use frame::{Frame, Message, Origin, Side};
+pub use frame::{Frame, Side};
+pub(crate) use frame::{Message, Origin};
 pub use timestamp::Timestamp;
 
 /// An event of a recording. The entries of one connection are in order; those of different connections are almost in

@@ -31,7 +31,7 @@ pub(crate) use self::loaded::mask_entries;
 use self::message_reader::MessageReader;
 pub(crate) use self::message_reader::{agreed_deflate, pool as deflate_pool, read_message, reader};
 pub use self::options::RecorderOptions;
-pub use self::remote::{Decision, Held, Remote, RemoteError};
+pub(crate) use self::remote::{Decision, Held, Remote, RemoteError};
 pub use self::tape::Tape;
 use self::tape::{TapeContent, TapeInner};
 use crate::masking::{self, SecretNames};
@@ -42,13 +42,6 @@ use crate::record::{Connection, Entry, Frame, Tally, Timestamp};
 const MIN_CONNECTION_BYTES: usize = 1 << 20;
 
 /// Stores recorded connections within limits. Clones share the recording.
-///
-/// ```
-/// use wingbeat_inspector::{Recorder, RecorderOptions};
-///
-/// let recorder = Recorder::new(RecorderOptions::default().with_max_bytes(16 << 20));
-/// assert!(recorder.connections().is_empty());
-/// ```
 #[derive(Clone)]
 pub struct Recorder(Arc<RecorderInner>);
 
@@ -165,7 +158,7 @@ impl Recorder {
     /// The number of connections that were not recorded, because the option `sample` skipped them or a limit on
     /// connections was reached.
     #[must_use]
-    pub fn unrecorded(&self) -> u64 {
+    pub(crate) fn unrecorded(&self) -> u64 {
         self.0.unrecorded.load(Ordering::Relaxed)
     }
 
@@ -193,7 +186,7 @@ impl Recorder {
 
     /// Converts `instant` to the time of the system clock.
     #[must_use]
-    pub fn time_of(&self, instant: Instant) -> Timestamp {
+    pub(crate) fn time_of(&self, instant: Instant) -> Timestamp {
         let (began, time) = self.0.began;
         Timestamp::from_micros(time.micros() + instant.saturating_duration_since(began).as_micros() as u64)
     }
@@ -228,7 +221,7 @@ impl Recorder {
     ///
     /// # Errors
     /// The connection is closed or was loaded from a file, or `act` failed.
-    pub fn with_remote<T>(
+    pub(crate) fn with_remote<T>(
         &self,
         connection: u64,
         act: impl FnOnce(&dyn Remote) -> Result<T, RemoteError>,

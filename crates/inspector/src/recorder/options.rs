@@ -2,73 +2,71 @@
 
 use wingbeat_transport::observer::Redaction;
 
-/// What a [`Recorder`](super::Recorder) stores, and which secrets it masks. At a limit, the oldest frames are removed
-/// and [counted](crate::record::Connection::forgotten_frames).
+/// The limits of an inspector's recording, and the secrets that it masks. At a limit, the inspector removes the oldest
+/// frames and counts them.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct RecorderOptions {
-    /// The memory for all frames and handshakes together, in bytes. Handshakes may take half of it, or 1 MiB if that is
-    /// more; beyond it, the same happens as at [`max_connections`](Self::max_connections). Default: 64 MiB.
-    ///
-    /// An open connection also needs memory for a message that has not ended, and for context takeover.
-    pub max_bytes: usize,
-    /// The memory for the frames of one connection, in bytes. Default: 8 MiB.
-    pub max_connection_bytes: usize,
-    /// The number of frames per connection. Default: 100,000.
-    pub max_connection_frames: usize,
-    /// The largest stored payload, in bytes. Longer ones are cut. Default: 256 KiB.
-    pub max_payload_bytes: usize,
-    /// The largest message that is joined from fragments or inflated, in bytes. For longer ones only the frames are
-    /// shown. Default: 8 MiB.
-    pub max_message_bytes: usize,
-    /// The number of connections, including closed ones. At the limit the oldest closed connection is removed. If all
-    /// are open, new ones are [not recorded](super::Recorder::unrecorded). Default: 10,000.
-    pub max_connections: usize,
-    /// Records only one of this many connections. Default: 1, all connections.
-    pub sample: u32,
-    /// Which secrets to mask in handshakes and payloads; `None` shows everything. Default: the usual names, such as
-    /// `token` and `password`. [`Inspector::of_server`](crate::Inspector::of_server) adds those of the application.
-    pub redaction: Option<Redaction>,
+    pub(crate) max_bytes: usize,
+    pub(crate) max_connection_bytes: usize,
+    pub(crate) max_connection_frames: usize,
+    pub(crate) max_payload_bytes: usize,
+    pub(crate) max_message_bytes: usize,
+    pub(crate) max_connections: usize,
+    pub(crate) sample: u32,
+    pub(crate) redaction: Option<Redaction>,
 }
 
 impl RecorderOptions {
-    /// Sets the memory for all frames and handshakes together, in bytes.
+    /// Sets the memory for all frames and handshakes together, in bytes. Default: 64 MiB.
+    ///
+    /// Handshakes may take half of it, or 1 MiB if that is more. Above that, the inspector acts as it does at the
+    /// [connection limit](Self::with_max_connections). An open connection needs additional memory for an unfinished
+    /// message, and for context takeover.
     #[must_use]
     pub fn with_max_bytes(self, max_bytes: usize) -> Self {
         Self { max_bytes, ..self }
     }
 
-    /// Sets the memory for the frames of one connection, in bytes.
+    /// Sets the memory for the frames of one connection, in bytes. Default: 8 MiB.
     #[must_use]
     pub fn with_max_connection_bytes(self, max_connection_bytes: usize) -> Self {
         Self { max_connection_bytes, ..self }
     }
 
-    /// Sets the number of frames per connection.
+    /// Sets how many frames are stored for each connection. Default: 100,000.
     #[must_use]
     pub fn with_max_connection_frames(self, max_connection_frames: usize) -> Self {
         Self { max_connection_frames, ..self }
     }
 
-    /// Sets the largest stored payload, in bytes.
+    /// Sets the largest stored payload, in bytes. Default: 256 KiB. The inspector truncates longer payloads.
     #[must_use]
     pub fn with_max_payload_bytes(self, max_payload_bytes: usize) -> Self {
         Self { max_payload_bytes, ..self }
     }
 
-    /// Sets the number of connections, including closed ones.
+    /// Sets the largest message that the inspector reassembles from fragments or decompresses, in bytes. Default: 8
+    /// MiB. For a longer message, it shows only the frames.
+    #[must_use]
+    pub fn with_max_message_bytes(self, max_message_bytes: usize) -> Self {
+        Self { max_message_bytes, ..self }
+    }
+
+    /// Sets how many connections are stored, including closed ones. Default: 10,000. At the limit, the inspector
+    /// removes the oldest closed connection. If all are open, it does not record new ones.
     #[must_use]
     pub fn with_max_connections(self, max_connections: usize) -> Self {
         Self { max_connections, ..self }
     }
 
-    /// Records only one of `sample` connections.
+    /// Records only one of every `sample` connections. Default: 1, which records all.
     #[must_use]
     pub fn with_sample(self, sample: u32) -> Self {
         Self { sample, ..self }
     }
 
-    /// Sets which secrets to mask; `None` shows everything.
+    /// Sets which secrets to mask in handshakes and payloads; `None` shows everything. Default: the usual names, such
+    /// as `token` and `password`. [`Inspector::of_server`](crate::Inspector::of_server) adds those of the application.
     #[must_use]
     pub fn with_redaction(self, redaction: Option<Redaction>) -> Self {
         Self { redaction, ..self }

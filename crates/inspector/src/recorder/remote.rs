@@ -5,7 +5,7 @@ use wingbeat_websocket::{CloseCode, MessageKind};
 
 use crate::record::Side;
 
-/// Acts on an open connection. The proxy and the [`Tap`](crate::Tap) implement it.
+/// Acts on an open connection. The proxy and the [`Tap`](crate::tap::Tap) implement it.
 pub trait Remote: Send + Sync + 'static {
     /// Sends a message to the other side, as if it came from `from`.
     ///

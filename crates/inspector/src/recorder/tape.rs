@@ -173,7 +173,7 @@ impl Tape {
     }
 
     /// Records a frame that the inspector or a rule may have created, dropped or changed.
-    pub fn frame_of(&self, origin: Origin, from: Side, at: Timestamp, frame: &RawFrame<'_>) {
+    pub(crate) fn frame_of(&self, origin: Origin, from: Side, at: Timestamp, frame: &RawFrame<'_>) {
         let resources = &self.0.resources;
         let mut stored = Cow::Borrowed(&frame.payload[..frame.payload.len().min(resources.options.max_payload_bytes)]);
         let mut content = self.0.content.lock();
@@ -280,7 +280,7 @@ impl Tape {
     }
 
     /// Records that `from` violated the protocol. If a frame caused it, that frame must have been recorded before.
-    pub fn violation(&self, from: Side, at: Timestamp, error: &ProtocolError) {
+    pub(crate) fn violation(&self, from: Side, at: Timestamp, error: &ProtocolError) {
         let mut content = self.0.content.lock();
         let last = content.ring.last();
         // Only the latest frame of `from` can be the cause. Look for it among the last 64 frames of both sides.
@@ -302,7 +302,7 @@ impl Tape {
     }
 
     /// Records that the client has joined a topic.
-    pub fn join_topic(&self, topic: &str) {
+    pub(crate) fn join_topic(&self, topic: &str) {
         let mut content = self.0.content.lock();
         let topics = &mut content.connection.topics;
         if !topics.iter().any(|known| known == topic) {
@@ -311,12 +311,12 @@ impl Tape {
     }
 
     /// Records that the client has left a topic.
-    pub fn leave_topic(&self, topic: &str) {
+    pub(crate) fn leave_topic(&self, topic: &str) {
         self.0.content.lock().connection.topics.retain(|known| known != topic);
     }
 
     /// Records the client's socket id, and how many bytes of output wait to be written to the client.
-    pub fn describe(&self, socket_id: Option<&str>, waiting_bytes: u64) {
+    pub(crate) fn describe(&self, socket_id: Option<&str>, waiting_bytes: u64) {
         let mut content = self.0.content.lock();
         content.connection.waiting_bytes = waiting_bytes;
         if content.connection.socket_id.as_deref() != socket_id {
@@ -361,7 +361,7 @@ impl Tape {
     }
 
     /// Sets why the connection is about to end, if more is known than its frames tell.
-    pub fn set_cause(&self, cause: Option<String>) {
+    pub(crate) fn set_cause(&self, cause: Option<String>) {
         self.0.content.lock().cause = cause;
     }
 

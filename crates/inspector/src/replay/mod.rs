@@ -1,20 +1,5 @@
 //! Sends a client's recorded messages to a server again, and compares the answers with the recorded ones.
 //!
-//! ```no_run
-//! use wingbeat_inspector::replay::{Ignored, ReplayOptions, Session, compare, replay};
-//! # use wingbeat_inspector::record::Entry;
-//!
-//! # async fn example(recording: &[Entry]) -> Result<(), Box<dyn std::error::Error>> {
-//! let then = Session::of(recording, 1).ok_or("there is no connection 1")?;
-//! let options = ReplayOptions::default().with_variable("token=abc".parse()?);
-//! let now = replay(&then, "ws://127.0.0.1:4000", &options).await?;
-//! for difference in compare(&then, &now, &Ignored::new(["inserted_at"])) {
-//!     println!("{difference}");
-//! }
-//! # Ok(())
-//! # }
-//! ```
-//!
 //! Any two sessions can be [compared](compare), not only replayed ones.
 
 mod comparison;
@@ -29,22 +14,18 @@ use wingbeat_client::{
 };
 use wingbeat_websocket::MessageKind;
 
-pub use self::comparison::{Change, Difference, Ignored, compare};
-pub use self::session::{Session, SessionMessage};
+pub use self::comparison::{Ignored, compare};
+pub use self::session::Session;
+use self::session::SessionMessage;
+pub use self::variable::Variable;
 use self::variable::VariableValues;
-pub use self::variable::{InvalidVariable, Variable};
 use crate::record::{End, Side, Timestamp};
-
-#[deprecated(note = "use `SessionMessage`")]
-#[doc(hidden)]
-pub type Said = SessionMessage;
 
 /// The most data that a server may send to a replay, in bytes.
 const MAX_RECEIVED_BYTES: usize = 64 << 20;
 
-/// The longest timeout: a year. Longer timeouts are reduced to it, because adding them to the current time could
-/// overflow.
-const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+/// How long a replay waits until the server has sent as many messages as in the recording. Then it continues.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Options of [`replay`].
 #[derive(Clone, Debug)]
@@ -52,14 +33,11 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 pub struct ReplayOptions {
     /// How to connect to the server, and headers for the request. Recorded headers are not sent, because their secrets
     /// are masked.
-    pub connect: ConnectOptions,
+    connect: ConnectOptions,
     /// When each message is sent. Default: [`Pace::Replies`].
-    pub pace: Pace,
+    pace: Pace,
     /// Values that replace recorded ones. Default: none.
-    pub variables: Vec<Variable>,
-    /// How long to wait until the server has sent as many messages as in the recording. Then the replay continues.
-    /// Default: 5 s.
-    pub reply_timeout: Duration,
+    variables: Vec<Variable>,
 }
 
 /// When the messages of a replay are sent.
@@ -91,22 +69,11 @@ impl ReplayOptions {
         self.variables.push(variable);
         self
     }
-
-    /// Sets how long to wait until the server has sent as many messages as in the recording.
-    #[must_use]
-    pub fn with_reply_timeout(self, reply_timeout: Duration) -> Self {
-        Self { reply_timeout, ..self }
-    }
 }
 
 impl Default for ReplayOptions {
     fn default() -> Self {
-        Self {
-            connect: ConnectOptions::default(),
-            pace: Pace::default(),
-            variables: Vec::new(),
-            reply_timeout: Duration::from_secs(5),
-        }
+        Self { connect: ConnectOptions::default(), pace: Pace::default(), variables: Vec::new() }
     }
 }
 
@@ -156,7 +123,7 @@ pub async fn replay(session: &Session, url: &str, options: &ReplayOptions) -> Re
         return Err(ReplayError::MaskedMessage(index + 1));
     }
     let socket = WebSocket::connect(&url, &connect_options(session, &options.connect)).await?;
-    let mut replaying = Replaying::new(socket, url, options.reply_timeout);
+    let mut replaying = Replaying::new(socket, url);
     let mut answers = 0;
     for (index, recorded) in session.messages.iter().enumerate() {
         if recorded.from == Side::Server {
@@ -217,7 +184,6 @@ fn connect_options(session: &Session, options: &ConnectOptions) -> ConnectOption
 struct Replaying {
     socket: WebSocket,
     began: Instant,
-    timeout: Duration,
     /// The new session, as far as it has happened.
     now: Session,
     /// The number of messages that the server has sent.
@@ -226,14 +192,14 @@ struct Replaying {
 }
 
 impl Replaying {
-    fn new(socket: WebSocket, url: String, timeout: Duration) -> Self {
+    fn new(socket: WebSocket, url: String) -> Self {
         let now = Session::of_response(url, socket.response());
-        Self { socket, began: Instant::now(), timeout: timeout.min(MAX_TIMEOUT), now, answers: 0, received_bytes: 0 }
+        Self { socket, began: Instant::now(), now, answers: 0, received_bytes: 0 }
     }
 
     /// Receives until the server has sent this number of messages in total, or the timeout is over.
     async fn receive_messages(&mut self, answers: usize) -> Result<(), ReplayError> {
-        let deadline = Instant::now() + self.timeout;
+        let deadline = Instant::now() + REPLY_TIMEOUT;
         while self.answers < answers && self.receive_one(deadline).await? {}
         Ok(())
     }
@@ -286,7 +252,7 @@ impl Replaying {
     /// close again. Otherwise closes with the recorded code.
     async fn end(mut self, then: Option<&End>) -> Result<Session, ReplayError> {
         if then.and_then(|end| end.by) == Some(Side::Server) {
-            let deadline = Instant::now() + self.timeout;
+            let deadline = Instant::now() + REPLY_TIMEOUT;
             while self.receive_one(deadline).await? {}
         }
         let code = then.and_then(|end| CloseCode::new(end.code)).unwrap_or(CloseCode::NORMAL);

@@ -43,7 +43,7 @@ pub struct SessionMessage {
 impl SessionMessage {
     /// Whether the content is complete.
     #[must_use]
-    pub fn is_whole(&self) -> bool {
+    pub(crate) fn is_whole(&self) -> bool {
         self.payload.len() as u64 == self.message_bytes
     }
 }

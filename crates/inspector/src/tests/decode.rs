@@ -157,7 +157,7 @@ proptest! {
         }
         let view = View::new(&message.payload);
         prop_assert_eq!(view.hex(0..usize::MAX).len(), view.hex_lines());
-        for encoding in Encoding::ALL {
+        for encoding in [Encoding::Json, Encoding::MessagePack, Encoding::Cbor, Encoding::Etf, Encoding::Protobuf] {
             let _ = encoding.read(&message.payload);
         }
         prop_assert!(changes(&message.payload, &message.payload).is_empty());

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use crate::decode::{Exchange, Latencies, Protocol, Statistics, decode};
+use crate::decode::{Exchange, Latencies, Statistics, decode};
 use crate::record::{Frame, Message, Origin, Side, Timestamp};
 use bytes::Bytes;
 use wingbeat_websocket::MessageKind;
@@ -66,7 +66,6 @@ fn cl_in11_scripted_delays_are_measured() {
         assert_eq!(took, Some(Duration::from_millis(*delay)));
     }
     let measured = latencies.percentiles(Side::Server, Exchange::Request).unwrap();
-    assert_eq!(measured.count, 300);
     for (told, expected) in [(measured.p50, 50), (measured.p95, 200), (measured.p99, 200), (measured.max, 200)] {
         assert!(told.abs_diff(Duration::from_millis(expected)) < MILLISECOND, "{measured:?}");
     }
@@ -90,7 +89,7 @@ fn cl_in11_answers_find_their_own_questions() {
     assert_eq!(observe(&mut latencies, &text(Side::Server, 300, &answer(1))), None, "it was answered");
     let waiting: Vec<_> = latencies.unanswered().collect();
     assert_eq!(waiting.len(), 1);
-    assert_eq!((waiting[0].from(), waiting[0].name().as_ref(), waiting[0].frame), (Side::Server, "1", 20));
+    assert_eq!((waiting[0].name().as_ref(), waiting[0].frame), ("1", 20));
     assert_eq!(waiting[0].age(Timestamp::from_micros(START + 1020)), MILLISECOND);
     latencies.forget(1);
     assert_eq!(latencies.unanswered().len(), 0);
@@ -110,7 +109,6 @@ fn cl_in11_pongs_find_their_pings() {
     let dropped = Frame { origin: Origin::Dropped, ..frame(Side::Client, 3000, 10, b"c") };
     assert_eq!(observe(&mut latencies, &dropped), None);
     assert_eq!(observe(&mut latencies, &frame(Side::Client, 4000, 10, b"c")), Some(Duration::from_millis(2)));
-    assert_eq!(latencies.percentiles(Side::Client, Exchange::Ping).map(|measured| measured.count), Some(2));
 }
 
 #[test]
@@ -120,77 +118,46 @@ fn cl_in11_the_oldest_is_given_up_first() {
         observe(&mut latencies, &text(Side::Client, id, &format!(r#"{{"jsonrpc":"2.0","method":"a","id":{id}}}"#)));
     }
     assert_eq!(latencies.unanswered().map(|unanswered| unanswered.frame).collect::<Vec<_>>(), [7, 8, 9]);
-    assert_eq!(latencies.given_up(), 7);
     let late = text(Side::Server, 100, r#"{"jsonrpc":"2.0","result":1,"id":3}"#);
     assert_eq!(observe(&mut latencies, &late), None);
     let long = format!(r#"{{"jsonrpc":"2.0","method":"a","id":"{}"}}"#, "x".repeat(10_000));
     observe(&mut latencies, &text(Side::Client, 200, &long));
-    assert_eq!(latencies.unanswered().len(), 3);
-    assert_eq!(latencies.given_up(), 7, "a name that long is not even taken");
+    let waiting: Vec<_> = latencies.unanswered().map(|unanswered| unanswered.frame).collect();
+    assert_eq!(waiting, [7, 8, 9], "a request with such a long name is not stored");
 }
 
 #[test]
-fn cl_in17_rates_over_a_window() {
+fn cl_in17_traffic_is_counted_by_second_within_a_window() {
     let mut statistics = Statistics::default();
-    // Ten frames of 12 bytes per second, for ten seconds.
-    for index in 0..100 {
-        statistics.observe(&text(Side::Client, index * 100_000, "0123456789"), None);
+    let counted = |statistics: &Statistics| {
+        let seconds = statistics.seconds();
+        Vec::from_iter(seconds.map(|(at, client, server)| (at - START / 1_000_000, client.wire_bytes, server.frames)))
+    };
+    // Ten frames of 12 bytes per second, for two seconds.
+    for index in 0..20 {
+        statistics.observe(&text(Side::Client, index * 100_000, "0123456789"));
     }
-    let at = |seconds: u64| Timestamp::from_micros(START + seconds * 1_000_000);
-    for (now, window, frames) in [(10, 10, 10.0), (5, 2, 10.0), (15, 10, 5.0), (30, 10, 0.0), (10, 0, 10.0)] {
-        let rates = statistics.rates(Side::Client, at(now), Duration::from_secs(window));
-        assert_eq!((rates.frames, rates.messages, rates.wire_bytes), (frames, frames, frames * 12.0), "{now} {window}");
-    }
-    assert_eq!(statistics.rates(Side::Server, at(10), Duration::from_secs(10)).frames, 0.0);
-    // A frame an hour later moves the window, so the old frames no longer count for the rates. Neither does an old
-    // frame that arrives after it.
-    statistics.observe(&text(Side::Client, 3_600_000_000, ""), None);
-    statistics.observe(&text(Side::Client, 0, ""), None);
-    assert_eq!(statistics.rates(Side::Client, at(10), Duration::from_secs(10)).frames, 0.0);
-    assert_eq!(statistics.tally(Side::Client).frames, 102);
-}
-
-#[test]
-fn cl_in17_kinds_and_heartbeats() {
-    let mut statistics = Statistics::default();
-    let heartbeat = r#"[null,"1","phoenix","heartbeat",{}]"#;
-    for (seconds, payload) in [(0, heartbeat), (30, heartbeat), (31, r#"["1","2","t","say",{}]"#), (70, heartbeat)] {
-        let frame = text(Side::Client, seconds * 1_000_000, payload);
-        let decoded = decode(Some(Protocol::Phoenix), Side::Client, frame.message.as_ref().unwrap());
-        statistics.observe(&frame, Some(&decoded));
-    }
-    statistics.observe(&frame(Side::Server, 0, 9, b""), None);
-    assert_eq!(statistics.events(), [("Phoenix", "heartbeat", 3), ("Phoenix", "say", 1)]);
-    assert_eq!((statistics.frames(1), statistics.frames(9), statistics.frames(2)), (4, 1, 0));
-    let gaps = statistics.heartbeat_gaps(Side::Client);
-    let seconds = Duration::from_secs;
-    assert_eq!((gaps.count, gaps.min, gaps.max, gaps.mean()), (2, seconds(30), seconds(40), Some(seconds(35))));
-    assert_eq!(statistics.heartbeat_gaps(Side::Server).mean(), None);
-}
-
-#[test]
-fn cl_in17_names_that_a_peer_invents_have_an_end() {
-    let mut statistics = Statistics::default();
-    for index in 0..1000 {
-        let frame = text(Side::Client, 0, &format!(r#"["1","2","t","event {index}",{{}}]"#));
-        let decoded = decode(None, Side::Client, frame.message.as_ref().unwrap());
-        statistics.observe(&frame, Some(&decoded));
-    }
-    assert_eq!((statistics.events().len(), statistics.other_events()), (256, 744));
+    statistics.observe(&frame(Side::Server, 0, 9, b""));
+    assert_eq!(counted(&statistics), [(0, 120, 1), (1, 120, 0)]);
+    // A frame an hour later moves the window, so the old frames drop out. So does an old frame that arrives after it.
+    statistics.observe(&text(Side::Client, 3_600_000_000, ""));
+    statistics.observe(&text(Side::Client, 0, ""));
+    assert_eq!(counted(&statistics), [(3600, 2, 0)]);
+    assert_eq!([1, 9, 2].map(|opcode| statistics.frames(opcode)), [22, 1, 0]);
 }
 
 /// Only the first frame of a message is marked as compressed (RFC 7692 §6).
 #[test]
 fn cl_in17_what_compression_saves() {
     let mut statistics = Statistics::default();
-    assert_eq!(statistics.compression(Side::Server).gain(), None);
-    statistics.observe(&text(Side::Server, 0, "plain"), None);
     let first = Frame { reserved: 4, fin: false, message: None, ..text(Side::Server, 1, "abc") };
     let last = frame(Side::Server, 2, 0, b"def");
     let message = Message { wire_bytes: 10, message_bytes: 40, ..last.message.clone().unwrap() };
-    statistics.observe(&first, None);
-    statistics.observe(&frame(Side::Server, 1, 9, b""), None);
-    statistics.observe(&Frame { message: Some(message), ..last }, None);
-    let compression = statistics.compression(Side::Server);
-    assert_eq!((compression.messages, compression.gain()), (1, Some(0.75)));
+    statistics.observe(&first);
+    statistics.observe(&frame(Side::Server, 1, 9, b""));
+    statistics.observe(&text(Side::Client, 1, "plain"));
+    statistics.observe(&Frame { message: Some(message), ..last });
+    statistics.observe(&text(Side::Server, 3, "plain"));
+    let compression = statistics.compression();
+    assert_eq!((compression.wire_bytes, compression.message_bytes), (10, 40));
 }

@@ -3,6 +3,7 @@
 //!
 //! A test called `cl_in10_..` covers row IN10 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
 
+use crate::tests::read_entries;
 use crate::{
     format::{self, ReadError, har, ndjson, transcript},
     record::{Connection, Entry, Side},
@@ -25,7 +26,7 @@ fn as_har(entries: &[Entry]) -> String {
 
 /// Reads `bytes` and uses the entries as callers do. Must not panic.
 fn survive(bytes: &[u8]) {
-    for entry in format::read(bytes).into_iter().flatten() {
+    for entry in read_entries(bytes).into_iter().flatten() {
         if let Entry::Frame(frame) = &entry {
             frame.as_raw().inspect(|raw| raw.encode(&mut Vec::new()));
         }
@@ -86,7 +87,7 @@ fn cl_in10_lines_with_mistakes() {
             r#"{"kind":"pong","connection":1,"time":1,"from":"client","number":1,"new":{"things":[]}}"#
         );
         let expected = ReadError::Line { line: 3, what: expected.to_owned() };
-        assert_eq!(ndjson::read(&text), Err(expected));
+        assert_eq!(read_entries(&text), Err(expected));
     }
 }
 
@@ -125,9 +126,9 @@ fn cl_in10_formats_are_told_apart_by_what_is_in_them() {
     let (lines, har) = (as_ndjson(&entries), as_har(&entries));
     let pretty: serde_json::Value = serde_json::from_str(&har).expect("JSON");
     for text in [&lines, &har, &format!("\u{FEFF}\r\n{har}"), &format!("{pretty}"), &format!("{pretty:#}")] {
-        assert_eq!(format::read(text.as_bytes()).as_ref(), Ok(&entries), "{text}");
+        assert_eq!(read_entries(text.as_bytes()).as_ref(), Ok(&entries), "{text}");
     }
-    assert_eq!(format::read(b" \n"), Ok(Vec::new()));
+    assert_eq!(read_entries(b" \n"), Ok(Vec::new()));
     for (bytes, expected) in [
         (
             &b"\x1F\x8B\x08"[..],
@@ -146,7 +147,7 @@ fn cl_in10_formats_are_told_apart_by_what_is_in_them() {
         (b"{\n}", "expected a recording (a HAR, or lines of JSON), found JSON without `kind`, `method` or `log`"),
         (b"{\"log\":{}}", "expected a HAR: missing field `entries` at line 1 column 9"),
     ] {
-        assert_eq!(format::read(bytes).expect_err("no recording").to_string(), expected);
+        assert_eq!(read_entries(bytes).expect_err("no recording").to_string(), expected);
     }
 }
 
@@ -178,7 +179,7 @@ fn cl_in10_files_are_read_as_people_have_them() {
         utf16(&format!("\u{feff}{lines}")),
         utf16(&format!("\u{feff}{}", har.replace('\n', "\r\n"))),
     ] {
-        let read = format::read(&bytes);
+        let read = read_entries(&bytes);
         assert_eq!(read.as_ref(), Ok(&entries), "{}", String::from_utf8_lossy(&bytes));
     }
 }
@@ -187,19 +188,19 @@ fn cl_in10_files_are_read_as_people_have_them() {
 fn cl_in10_of_a_file_without_its_end_the_rest_is_read() {
     let entries = sample();
     let lines = as_ndjson(&entries);
-    let cut = format::read_recording(&lines.as_bytes()[..lines.len() - 5]).expect("a recording");
+    let cut = format::read_recording(&lines.as_bytes()[..lines.len() - 5], &mut har::no_folder).expect("a recording");
     assert_eq!((&cut.entries[..], cut.cut_in_line), (&entries[..entries.len() - 1], Some(entries.len())));
-    let whole = format::read_recording(lines.as_bytes()).expect("a recording");
+    let whole = format::read_recording(lines.as_bytes(), &mut har::no_folder).expect("a recording");
     assert_eq!((whole.entries.len(), whole.cut_in_line), (entries.len(), None));
 
     let mut two = entries.clone();
     two.push(Entry::Open(Box::new(Connection { id: 2, ..Connection::default() })));
     let har = as_har(&two);
     let second = har.find("1970").expect("it has no time");
-    let cut = format::read_recording(&har.as_bytes()[..second]).expect("a recording");
+    let cut = format::read_recording(&har.as_bytes()[..second], &mut har::no_folder).expect("a recording");
     assert_eq!((cut.entries, cut.cut_in_line), (entries, Some(3)));
 
-    let error = format::read(&lines.as_bytes()[..20]).expect_err("nothing is whole").to_string();
+    let error = read_entries(&lines.as_bytes()[..20]).expect_err("nothing is whole").to_string();
     assert_eq!(error, "line 1: expected an object of JSON, found the end of the file within it");
 }
 
@@ -208,7 +209,7 @@ fn cl_in10_text_with_half_an_emoji_opens() {
     let line = r#"{"kind":"text","connection":1,"time":1,"from":"client","number":1,"data":"hi \ud83d"}"#;
     let har = r#"{"log":{"entries":[{"response":{"content":{"text":"\ud83d"}}},{"_webSocketMessages":[{"type":"send","data":"hi \ud83d"}]}]}}"#;
     for text in [line, har] {
-        let entries = format::read(text.as_bytes()).expect("a recording");
+        let entries = read_entries(text.as_bytes()).expect("a recording");
         let Some(Entry::Frame(frame)) = entries.last() else { panic!("{entries:?}") };
         assert_eq!(frame.content().map(|said| &said[..]), Some("hi \u{fffd}".as_bytes()));
     }
@@ -216,7 +217,7 @@ fn cl_in10_text_with_half_an_emoji_opens() {
 
 #[test]
 fn cl_in10_events_of_a_browser_are_read() {
-    let entries = format::read(include_bytes!("../../tests/fixtures/devtools.ndjson")).expect("a recording");
+    let entries = read_entries(include_bytes!("../../tests/fixtures/devtools.ndjson")).expect("a recording");
     let seen: Vec<_> = entries.iter().map(ndjson::line).collect();
     assert_eq!(
         seen,
@@ -240,7 +241,7 @@ fn cl_in10_deep_nesting_is_an_error() {
     ] {
         for brackets in ["[", "{\"a\":"] {
             let text = format!("{start}{}", brackets.repeat(100_000));
-            assert!(format::read(text.as_bytes()).is_err());
+            assert!(read_entries(text.as_bytes()).is_err());
         }
     }
 }
@@ -248,7 +249,7 @@ fn cl_in10_deep_nesting_is_an_error() {
 #[test]
 fn cl_in10_a_selection_has_no_handshake() {
     let selection = &sample()[1..3];
-    let entries = format::read(as_har(selection).as_bytes()).expect("a recording");
+    let entries = read_entries(as_har(selection).as_bytes()).expect("a recording");
     let [Entry::Open(connection), frames @ ..] = &*entries else { panic!("expected an opening, found {entries:?}") };
     assert_eq!((connection.handshake.status, frames), (101, selection));
     assert!(matches!(&frames[0], Entry::Frame(frame) if frame.from == Side::Client));
@@ -260,13 +261,13 @@ proptest! {
     /// Writing and reading NDJSON loses nothing.
     #[test]
     fn cl_in10_lines_are_read_as_they_were_written(entries in any_recording()) {
-        prop_assert_eq!(ndjson::read(&as_ndjson(&entries)), Ok(entries));
+        prop_assert_eq!(read_entries(as_ndjson(&entries)), Ok(entries));
     }
 
     /// Writing and reading a HAR loses nothing.
     #[test]
     fn cl_in10_a_har_is_read_as_it_was_written(entries in any_recording()) {
-        prop_assert_eq!(har::read(&as_har(&entries)), Ok(entries));
+        prop_assert_eq!(read_entries(as_har(&entries)), Ok(entries));
     }
 
     /// Files with changed bytes are read or rejected without a panic.

@@ -2,6 +2,7 @@
 //!
 //! A test called `cl_har4_..` covers row HAR4 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
 
+use crate::tests::read_entries;
 use crate::{
     format::{ReadError, har},
     record::{Connection, Entry, Frame, Side, Timestamp},
@@ -23,7 +24,7 @@ fn written() -> Value {
 
 /// Reads a HAR file with `entry` and splits the result by type.
 fn read(entry: Value) -> Result<(Connection, Vec<Frame>, Vec<Entry>), ReadError> {
-    let entries = har::read(&json!({ "log": { "entries": [entry] } }).to_string())?;
+    let entries = read_entries(json!({ "log": { "entries": [entry] } }).to_string())?;
     let (mut connection, mut frames, mut others) = (None, Vec::new(), Vec::new());
     for entry in entries {
         match entry {
@@ -143,7 +144,7 @@ fn cl_har6_the_usual_extras() {
     let initiator = json!({ "type": "script" });
     let other =
         json!({ "_resourceType": "websocket", "connection": "443", "_priority": null, "_initiator": initiator });
-    let entries = har::read(&json!({ "log": { "entries": [other, other] } }).to_string()).expect("two WebSockets");
+    let entries = read_entries(json!({ "log": { "entries": [other, other] } }).to_string()).expect("two WebSockets");
     assert_eq!(entries.iter().map(Entry::connection).collect::<Vec<_>>(), [1, 2]);
 }
 
@@ -234,7 +235,7 @@ fn cl_har7_har8_har10_har11_files_of_others() {
         (include_str!("../../tests/fixtures/mitmproxy.har"), vec![5, 4], 0),
         (include_str!("../../tests/fixtures/insomnia.har"), vec![], 0),
     ] {
-        let entries = har::read(file).expect("a HAR");
+        let entries = read_entries(file).expect("a HAR");
         let Entry::Open(connection) = &entries[0] else { panic!("expected an opening, found {:?}", entries[0]) };
         assert!(connection.handshake.url.starts_with("wss://chat.example.com/socket/websocket"));
         assert!(connection.handshake.is_accepted());
@@ -273,7 +274,7 @@ fn a_har_without_its_folder_says_where_its_messages_are() {
     let error = read(entry(101)).unwrap_err().to_string();
     assert!(error.starts_with(r#"the messages of a WebSocket are in the file "a.jsonl": "#), "{error}");
     let cut = format!(r#"{{"log":{{"entries":[{},{{"req"#, entry(101));
-    assert_eq!(crate::format::read(cut.as_bytes()).unwrap_err().to_string(), error);
+    assert_eq!(read_entries(cut.as_bytes()).unwrap_err().to_string(), error);
     assert_eq!(read(entry(403)).unwrap().0.handshake.status, 403, "the file of a refusal has its body");
 }
 
@@ -281,6 +282,6 @@ fn a_har_without_its_folder_says_where_its_messages_are() {
 fn an_empty_attached_file_is_an_error() {
     let entry = json!({ "request": { "url": "ws://h/" }, "response": { "content": { "_file": "a.jsonl" } } });
     let har = json!({ "log": { "entries": [entry] } }).to_string();
-    let error = crate::hooks::read_with_attached(har.as_bytes(), &mut |_| Ok(Vec::new())).unwrap_err();
+    let error = crate::format::read_recording(har.as_bytes(), &mut |_| Ok(Vec::new())).unwrap_err();
     assert!(error.to_string().ends_with(r#""a.jsonl": expected at least one message, found none"#), "{error}");
 }

@@ -2,9 +2,11 @@
 //!
 //! A test called `cl_in9_..` covers row IN9 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
 
+use crate::format;
 use crate::record::{Connection, Entry, Frame, Handshake, Side, Timestamp};
+use crate::recorder::{Recorder, RecorderOptions, Tape};
+use crate::tests::read_entries;
 use crate::view::Watcher;
-use crate::{Recorder, RecorderOptions, Tape, format};
 use wingbeat_websocket::{FrameFinder, ProtocolError};
 
 /// Records the frames in `wire` as sent by `from`.
@@ -46,7 +48,7 @@ fn cl_in3_fragments_and_their_message() {
 #[test]
 fn cl_in3_messages_after_a_long_one_are_joined() {
     let mut options = RecorderOptions::default();
-    options.max_message_bytes = 4;
+    options = options.with_max_message_bytes(4);
     let recorder = Recorder::new(options);
     let tape = open(&recorder, false);
     say(&tape, Side::Server, b"\x01\x03abc\x00\x03def\x89\x00\x80\x01g\x01\x01h\x80\x01i");
@@ -104,7 +106,7 @@ fn secrets_in_files_are_not_seen() {
     format::ndjson::write(&open_recorder.follow().take(usize::MAX), &mut file).unwrap();
 
     let recorder = Recorder::new(RecorderOptions::default());
-    recorder.load(format::read(&file).unwrap());
+    recorder.load(read_entries(&file).unwrap());
     let connection = recorder.connections().remove(0);
     assert_eq!(connection.handshake.url, "wss://***@h/s?token=***&vsn=2.0.0");
     assert_eq!(connection.handshake.request_header("host"), Some("h"));
@@ -280,7 +282,7 @@ fn cl_in10_a_recording_comes_back_from_its_file() {
             false => format::ndjson::write(&entries, &mut file).unwrap(),
         }
         let loaded = Recorder::new(RecorderOptions::default());
-        assert_eq!(loaded.load(format::read(&file).unwrap()), 1);
+        assert_eq!(loaded.load(read_entries(&file).unwrap()), 1);
         assert_eq!(loaded.follow().take(usize::MAX), entries, "{}", String::from_utf8_lossy(&file));
     }
 }

@@ -282,7 +282,6 @@ fn numbered(mut entry: Entry, id: u64, new_number: u64, now: Timestamp) -> Entry
         }
         Entry::Violation { connection, at, .. } => (*connection, *at) = (id, now),
         Entry::End { end, .. } => end.at = now,
-        _ => unreachable!("no other entries are made here"),
     }
     entry
 }

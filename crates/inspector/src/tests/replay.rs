@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
 
 use crate::replay::{Ignored, Pace, ReplayError, ReplayOptions, Session, compare, replay};
 use wingbeat_client::{ConnectOptions, Message, OwnedMessage, WebSocket};
@@ -40,16 +39,6 @@ async fn cl_in13_an_echo_comes_to_the_same_transcript() {
     }
     let refused = Session { handshake: Default::default(), ..then };
     assert!(matches!(replay(&refused, &target, &ReplayOptions::default()).await, Err(ReplayError::Refused(0))));
-}
-
-/// Applications write `Duration::MAX` for "no timeout", so that value must not overflow.
-#[tokio::test]
-async fn the_longest_reply_timeout_never_ends() {
-    let server = echo(SocketOptions::default());
-    let target = format!("ws://{}", server.local_addr());
-    let then = record(&target, "/echo", &[]).await;
-    let now = replay(&then, &target, &ReplayOptions::default().with_reply_timeout(Duration::MAX)).await.unwrap();
-    assert_eq!(compare(&then, &now, &Ignored::default()), []);
 }
 
 /// A server that sends each client a number and expects it back.

@@ -5,8 +5,9 @@
 use std::sync::Arc;
 
 use crate::record::{Connection, Frame, Side, Timestamp};
+use crate::recorder::{Recorder, RecorderOptions};
+use crate::tap::Tap;
 use crate::view::Watcher;
-use crate::{Recorder, RecorderOptions, Tap};
 use http::{Method, Request};
 use wingbeat_client::{CloseCode, ConnectOptions, Message, WebSocket};
 use wingbeat_transport::{Config, Context, DeflateConfig, Handler, Running, Server, SocketOptions, not_found};

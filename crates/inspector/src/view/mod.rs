@@ -5,7 +5,7 @@ mod meaning;
 mod row;
 mod watcher;
 
-pub use header::{Field, drawing, fields};
+pub use header::{drawing, fields};
 pub use meaning::meaning;
 pub use row::Row;
 pub(crate) use row::name_of_close;

@@ -11,7 +11,7 @@ use super::{Row, meaning};
 use crate::decode::{Decoded, Latencies, Protocol};
 use crate::query::{Candidate, Query};
 use crate::record::{Connection, Entry, Frame, Timestamp};
-use crate::{Follower, Recorder};
+use crate::recorder::{Follower, Recorder};
 
 /// Follows a recording and returns decoded rows that match a filter. Built on a [`Follower`].
 pub struct Watcher {

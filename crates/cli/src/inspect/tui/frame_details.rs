@@ -1,9 +1,6 @@
 //! The data for the details of a frame.
 
-use wingbeat::inspector::Recorder;
-use wingbeat::inspector::decode::{Decoded, Protocol};
-use wingbeat::inspector::record::Frame;
-use wingbeat::inspector::view::{Row, meaning};
+use wingbeat::inspector::hooks::{Decoded, Frame, Protocol, Recorder, Row, meaning};
 
 /// How many frames of a connection, in both directions, are searched for the frames of one message.
 const MAX_PIECES: usize = 1000;

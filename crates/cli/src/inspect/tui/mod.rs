@@ -29,7 +29,7 @@ use std::time::Duration;
 use crossterm::event::{Event, EventStream, KeyEventKind};
 use futures_util::StreamExt as _;
 use tokio::time::{Instant, sleep_until};
-use wingbeat::inspector::Recorder;
+use wingbeat::inspector::hooks::Recorder;
 use wingbeat::transport::{Signal, Signals};
 
 use self::screen::Screen;

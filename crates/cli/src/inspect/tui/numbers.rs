@@ -1,7 +1,7 @@
 //! Formats numbers, sizes and times for narrow columns.
 
 use time::OffsetDateTime;
-use wingbeat::inspector::record::Timestamp;
+use wingbeat::inspector::hooks::Timestamp;
 
 /// Formats a number of bytes in at most four characters: `999`, `1.2k`, `12k`. As in filters, `k` is 1000.
 pub(super) fn size(bytes: u64) -> String {

@@ -1,8 +1,8 @@
 //! A recording for tests. `draw/tests.rs` draws it, and compares the screens with the files in `draw/screens`. After a
 //! change of the recording, update these files: see `WINGBEAT_KEEP_SCREENS` in `draw/tests.rs`.
 
-use wingbeat::inspector::record::{Connection, Handshake, Side, Timestamp};
-use wingbeat::inspector::{Recorder, RecorderOptions, Tape};
+use wingbeat::inspector::RecorderOptions;
+use wingbeat::inspector::hooks::{Connection, Handshake, Recorder, Side, Tape, Timestamp};
 use wingbeat::websocket::RawFrame;
 
 /// 2026-12-17T18:30:54Z, in microseconds. Each `at` below counts microseconds from here.

@@ -5,9 +5,7 @@ use std::time::Duration;
 use crossterm::event::KeyEvent;
 use futures_util::FutureExt as _;
 use tokio::time::{Instant, sleep_until};
-use wingbeat::inspector::Recorder;
-use wingbeat::inspector::record::Frame;
-use wingbeat::inspector::view::{Row, Watcher};
+use wingbeat::inspector::hooks::{Frame, Recorder, Row, Watcher};
 
 use super::REDRAW_INTERVAL;
 use super::app::{App, AppRequest, DetailsSubject};

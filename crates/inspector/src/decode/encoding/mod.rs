@@ -48,9 +48,6 @@ pub enum Encoding {
 }
 
 impl Encoding {
-    /// All formats.
-    pub const ALL: [Self; 5] = [Self::Json, Self::MessagePack, Self::Cbor, Self::Etf, Self::Protobuf];
-
     /// The name of the format.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -84,7 +81,7 @@ impl Encoding {
     /// Guesses the format: `bytes` must be one complete object or list. Protocol Buffers are never guessed, because too
     /// many other bytes look like them.
     #[must_use]
-    pub fn guess(bytes: &[u8]) -> Option<(Self, Value)> {
+    pub(crate) fn guess(bytes: &[u8]) -> Option<(Self, Value)> {
         if bytes.len() < 2 {
             return None;
         }

@@ -6,7 +6,6 @@
 
 mod action_cable;
 mod centrifugo;
-mod close;
 mod gossip;
 mod graphql;
 mod json_rpc;
@@ -25,7 +24,6 @@ use std::fmt;
 use std::str::FromStr;
 
 pub(super) use phoenix_history::is_recovery;
-pub use socket_io::join_attachments;
 
 use super::raw_message::RawMessage;
 use super::{Decoded, Encoding, plain};
@@ -78,7 +76,7 @@ pub enum Protocol {
 
 impl Protocol {
     /// All protocols, except `SocketIo2`, which has the same name as `SocketIo`.
-    pub const ALL: [Self; 20] = [
+    pub(crate) const ALL: [Self; 20] = [
         Self::Phoenix,
         Self::SocketIo,
         Self::GraphqlTransportWs,
@@ -126,14 +124,14 @@ impl Protocol {
 
     /// The protocol of a connection, from the negotiated subprotocol or the URL. `None` if neither is known.
     #[must_use]
-    pub fn recognise(handshake: &Handshake) -> Option<Self> {
+    pub(crate) fn recognise(handshake: &Handshake) -> Option<Self> {
         handshake.subprotocol().and_then(of_subprotocol).or_else(|| of_url(&handshake.url))
     }
 
     /// Guesses the protocol from a message. Many messages do not reveal it, so keep the first result for the rest of
     /// the connection.
     #[must_use]
-    pub fn sniff(from: Side, message: &Message) -> Option<Self> {
+    pub(crate) fn sniff(from: Side, message: &Message) -> Option<Self> {
         Self::sniff_raw(RawMessage::new(from, message))
     }
 

@@ -126,31 +126,6 @@ fn take_name(body: &mut Value) -> Option<String> {
     name(Some(&items.remove(0)))
 }
 
-/// Replaces the placeholders in a packet's `body` by its attachments, the binary messages that followed. Placeholders
-/// without an attachment stay unchanged.
-pub fn join_attachments(body: &mut Value, attachments: &[impl AsRef<[u8]>]) {
-    if body.get("_placeholder") == Some(&Value::Bool(true)) {
-        let number = body.get("num").and_then(Value::as_u64).and_then(|number| usize::try_from(number).ok());
-        if let Some(attachment) = number.and_then(|number| attachments.get(number)) {
-            *body = encoding::content(attachment.as_ref());
-        }
-        return;
-    }
-    match body {
-        Value::Array(items) => {
-            for item in items {
-                join_attachments(item, attachments);
-            }
-        }
-        Value::Object(members) => {
-            for member in members.values_mut() {
-                join_attachments(member, attachments);
-            }
-        }
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -220,16 +195,11 @@ mod tests {
     }
 
     #[test]
-    fn cl_in23_attachments_find_their_places() {
+    fn cl_in23_a_packet_counts_its_attachments() {
         let packet = decode(RawMessage::by_client(
             r#"452-["up",{"_placeholder":true,"num":1},[{"_placeholder":true,"num":0}]]"#,
         ));
         let packet = packet.unwrap();
         assert_eq!(packet.parts, [("attachments", "2".to_owned())]);
-        let mut body = packet.body.unwrap();
-        join_attachments(&mut body, &[&b"\xff"[..]]);
-        assert_eq!(body, json!([{ "_placeholder": true, "num": 1 }, [{ "$base64": "/w==" }]]));
-        join_attachments(&mut body, &[&b""[..], b"text"]);
-        assert_eq!(body, json!(["text", [{ "$base64": "/w==" }]]));
     }
 }

@@ -1,15 +1,17 @@
 //! Reads the messages that Playwright keeps in a file beside the HAR, as lines of JSON.
 
+use wingbeat_base::text;
+
 use super::message::HarMessage;
 use crate::format::objects::leniently;
-use crate::format::{ReadError, of_whole_objects, text};
+use crate::format::{ReadError, of_whole_objects};
 use crate::record::Timestamp;
 
 /// Returns the content of the file with this name, or says why it cannot.
 pub(crate) type LoadFile<'a> = dyn FnMut(&str) -> Result<Vec<u8>, String> + 'a;
 
 /// The [`LoadFile`] for a HAR of which only the content is known.
-pub(in crate::format) fn no_folder(_file: &str) -> Result<Vec<u8>, String> {
+pub(crate) fn no_folder(_file: &str) -> Result<Vec<u8>, String> {
     Err("keep it in the folder of the HAR, and open the HAR with `wingbeat inspect PATH`".to_owned())
 }
 

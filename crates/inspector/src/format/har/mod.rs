@@ -23,17 +23,14 @@
 //! Entries that are not WebSockets are ignored.
 //!
 //! Playwright can write the messages into another file, one a line, and name it in `response.content._file`. This
-//! module opens no files, so it returns [`ReadError::Attached`](super::ReadError::Attached) for such a HAR. The command
-//! `wingbeat inspect` reads them.
+//! module opens no files, so the caller provides them.
 
 mod attached;
 mod message;
 mod reading;
 mod writing;
 
-pub(crate) use attached::LoadFile;
-pub(super) use attached::no_folder;
+pub(crate) use attached::{LoadFile, no_folder};
 pub(super) use message::HarMessage;
-pub use reading::read;
 pub(super) use reading::{HarEntry, entries, read_complete, read_incomplete};
-pub use writing::write;
+pub(crate) use writing::write;

@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use super::attached::{self, LoadFile, no_folder};
+use super::attached::{self, LoadFile};
 use super::message::{HarMessage, number, optional};
 use crate::{
     format::{
@@ -91,12 +91,7 @@ fn fields<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(String, Str
     Ok(fields.into_iter().filter_map(|field| Some((field.name?, field.value.unwrap_or_default()))).collect())
 }
 
-/// Reads the WebSockets of a HAR.
-pub fn read(text: &str) -> Result<Vec<Entry>, ReadError> {
-    read_complete(text, &mut no_folder)
-}
-
-/// The same as [`read`], but gets attached files from `load`.
+/// Reads the WebSockets of a HAR, and gets attached files from `load`.
 pub(in crate::format) fn read_complete(text: &str, load: &mut LoadFile<'_>) -> Result<Vec<Entry>, ReadError> {
     let har: Har =
         leniently(text, |text| serde_json::from_str(text)).map_err(|error| ReadError::Har(error.to_string()))?;

@@ -17,7 +17,7 @@ use crate::{
 
 /// Writes a HAR with one line per connection. A connection that opened before the recording began has a handshake
 /// without a URL.
-pub fn write(entries: &[Entry], mut out: impl io::Write) -> io::Result<()> {
+pub(crate) fn write(entries: &[Entry], mut out: impl io::Write) -> io::Result<()> {
     let mut connections: BTreeMap<u64, Vec<&Entry>> = BTreeMap::new();
     for entry in entries {
         connections.entry(entry.connection()).or_default().push(entry);

@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
-use crate::Recorder;
-use crate::format::{self, MAX_FILE_BYTES, ReadError, Recording};
+use crate::format::{self, MAX_FILE_BYTES, ReadError, Recording, har};
 use crate::page::export::Export;
 use crate::page::request::{ExportRequest, ImportPiece, SentKind};
 use crate::page::request_handler::{PageError, payload};
 use crate::record::{Connection, Entry};
+use crate::recorder::Recorder;
 
 /// The files that a page is downloading or uploading.
 pub(super) struct FileTransfers {
@@ -52,7 +52,7 @@ impl FileTransfers {
             self.upload = file;
             return Ok(json!({}));
         }
-        let recording = format::read_recording(&file).map_err(PageError::new)?;
+        let recording = format::read_recording(&file, &mut har::no_folder).map_err(PageError::new)?;
         drop(file);
         self.load(recording)
     }

@@ -6,12 +6,13 @@ use serde_json::{Value, json};
 use wingbeat_websocket::RawFrame;
 
 use super::files::FileTransfers;
-use crate::format::{self, MAX_FILE_BYTES};
+use crate::format::MAX_FILE_BYTES;
 use crate::page::request::{ExportFormat, ExportRequest, ImportPiece};
 use crate::page::traffic::Traffic;
 use crate::record::{Connection, Entry, Handshake, Side, Timestamp};
+use crate::recorder::{Recorder, RecorderOptions};
+use crate::tests::read_entries;
 use crate::view::{Row, Watcher, fields};
-use crate::{Recorder, RecorderOptions};
 
 const CHROMIUM: &str = include_str!("../../../tests/fixtures/chromium.har");
 const MITMPROXY: &str = include_str!("../../../tests/fixtures/mitmproxy.har");
@@ -200,7 +201,7 @@ fn a_filtered_export_has_all_frames_of_a_message_or_none() {
         ("-kettle", &[2, 4, 6, 7, 8]),
     ] {
         for format in REOPENED {
-            let entries = format::read(export(&recorder, format, query).as_bytes()).expect("a recording");
+            let entries = read_entries(export(&recorder, format, query).as_bytes()).expect("a recording");
             let exported = entries.iter().filter_map(|entry| match entry {
                 Entry::Frame(frame) => Some(frame.number),
                 _ => None,

@@ -4,8 +4,10 @@ mod encoders;
 
 use crate::decode::Encoding;
 use crate::record::{Connection, Entry, Frame, Handshake, Side, Timestamp};
+use crate::recorder::{Recorder, RecorderOptions};
+use crate::tests::read_entries;
 use crate::view::{Watcher, meaning};
-use crate::{Recorder, RecorderOptions, format, hooks};
+use crate::{format, hooks};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
@@ -117,7 +119,7 @@ fn assert_exports_hide_secrets(recorded: &[Entry], case: &str) {
         }
         for options in [RecorderOptions::default(), unmasked()] {
             let recorder = Recorder::new(options);
-            recorder.load(format::read(&file).unwrap());
+            recorder.load(read_entries(&file).unwrap());
             let imported = last_frame(&recorder);
             if last.message.as_ref().is_some_and(|message| message.payload.len() as u64 == message.message_bytes) {
                 assert_eq!((imported.content(), &imported.masked), (last.content(), &last.masked), "{case}");

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::faults::Faults;
 use crate::proxy::ProxyOptions;
 use crate::record::{Origin, Side};
-use crate::{Decision, RemoteError};
+use crate::recorder::{Decision, RemoteError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use wingbeat_client::{ConnectOptions, DeflateConfig, EndCause, Message, OwnedMessage, Received, WebSocket};
 use wingbeat_transport::{Running, SocketOptions};
@@ -100,7 +100,7 @@ async fn cl_in16_connections_are_closed_and_cut() {
 async fn cl_in16_half_open_nobody_hears_one_end_and_the_other_is_still_there() {
     let (listener, url) = listen().await;
     let faults = Faults::new("half-open client \"now\"".parse().unwrap());
-    let options = ProxyOptions::default().with_faults(faults).with_close_timeout(Duration::from_millis(50));
+    let options = ProxyOptions { faults, close_timeout: Duration::from_millis(50), ..ProxyOptions::default() };
     let proxy = RunningProxy::with(&url, options).await;
     let (mut client, mut server) = both_ends(&proxy, &listener).await;
     client.write_all(b"\x81\x83\0\0\0\0now\x89\x80\0\0\0\0").await.unwrap();
@@ -122,7 +122,7 @@ async fn cl_in16_half_open_nobody_hears_one_end_and_the_other_is_still_there() {
 async fn cl_in16_what_is_late_arrives_though_who_has_said_it_is_gone() {
     let (listener, url) = listen().await;
     let faults = Faults::new("delay 200ms client".parse().unwrap());
-    let options = ProxyOptions::default().with_faults(faults).with_close_timeout(Duration::from_millis(20));
+    let options = ProxyOptions { faults, close_timeout: Duration::from_millis(20), ..ProxyOptions::default() };
     let proxy = RunningProxy::with(&url, options).await;
     let (mut client, mut server) = both_ends(&proxy, &listener).await;
     client.write_all(b"\x81\x81\0\0\0\0a").await.unwrap();

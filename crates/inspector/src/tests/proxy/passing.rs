@@ -4,7 +4,7 @@
 
 use crate::proxy::{Proxy, ProxyOptions};
 use crate::record::Side;
-use crate::{Recorder, RecorderOptions};
+use crate::recorder::{Recorder, RecorderOptions};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use wingbeat_client::{ConnectOptions, DeflateConfig, Message, OwnedMessage, TlsOptions, WebSocket};
 use wingbeat_testkit::Identity;
@@ -99,8 +99,11 @@ async fn cl_in1_tls_on_either_side() {
     let server = echo(SocketOptions::default());
     let own = Identity::localhost();
     let tls = TlsConfig::from_pem(own.certificate.as_bytes(), own.key.as_bytes()).unwrap();
-    let secure =
-        RunningProxy::with(&format!("http://{}", server.local_addr()), ProxyOptions::default().with_tls(tls)).await;
+    let secure = RunningProxy::with(
+        &format!("http://{}", server.local_addr()),
+        ProxyOptions { tls: Some(tls), ..ProxyOptions::default() },
+    )
+    .await;
     let trust = TlsOptions::system().with_authorities_pem(own.certificate.as_bytes()).unwrap();
     let mut options = ProxyOptions::default();
     options.dial = options.dial.with_tls(trust);

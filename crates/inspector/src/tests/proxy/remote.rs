@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use crate::RemoteError;
 use crate::proxy::ProxyOptions;
 use crate::record::{Origin, Side};
+use crate::recorder::RemoteError;
 use tokio::io::AsyncWriteExt as _;
 use wingbeat_client::{ConnectOptions, DeflateConfig, Message, OwnedMessage, WebSocket};
 use wingbeat_transport::SocketOptions;
@@ -85,7 +85,9 @@ async fn cl_in14_both_ends_are_told_to_close() {
 #[tokio::test]
 async fn cl_in14_who_never_lets_anybody_say_close_is_hung_up_on() {
     let (listener, url) = listen().await;
-    let proxy = RunningProxy::with(&url, ProxyOptions::default().with_close_timeout(Duration::from_millis(50))).await;
+    let proxy =
+        RunningProxy::with(&url, ProxyOptions { close_timeout: Duration::from_millis(50), ..ProxyOptions::default() })
+            .await;
     let (mut client, mut server) = both_ends(&proxy, &listener).await;
     server.write_all(b"\x82\x7f\x7f\xff\xff\xff\xff\xff\xff\xff").await.unwrap();
     assert_eq!(read(&mut client, 10).await[..2], *b"\x82\x7f");

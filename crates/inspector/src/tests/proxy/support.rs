@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use crate::proxy::{Proxy, ProxyOptions};
 use crate::record::{Connection, Frame};
-use crate::{Recorder, RecorderOptions};
+use crate::recorder::{Recorder, RecorderOptions};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;

@@ -1,6 +1,6 @@
 //! Suggests completions for the last word of a filter.
 
-use wingbeat::inspector::query::KEYS;
+use wingbeat::inspector::hooks::KEYS;
 
 /// A suggested completion.
 #[derive(Clone, Debug, PartialEq, Eq)]

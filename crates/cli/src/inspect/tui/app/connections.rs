@@ -1,6 +1,6 @@
 //! The list of connections.
 
-use wingbeat::inspector::record::Connection;
+use wingbeat::inspector::hooks::Connection;
 
 use super::super::keys::Motion;
 use super::cursor::ListCursor;

@@ -1,7 +1,7 @@
 //! The filter of the list, and its editor.
 
 use crossterm::event::KeyEvent;
-use wingbeat::inspector::query::{Query, QueryError};
+use wingbeat::inspector::hooks::{Query, QueryError};
 
 use super::super::keys::Motion;
 use super::completion::{Suggestion, suggestions};

@@ -3,7 +3,7 @@
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
 /// Maximum length of the line, in bytes: the limit of a filter.
-const MAX_BYTES: usize = wingbeat::inspector::query::MAX_QUERY_BYTES;
+const MAX_BYTES: usize = wingbeat::inspector::hooks::MAX_QUERY_BYTES;
 
 /// The text and the position of the cursor.
 #[derive(Clone, Debug, Default)]

@@ -13,8 +13,7 @@ mod tests;
 
 use crossterm::event::KeyEvent;
 use ratatui::layout::Rect;
-use wingbeat::inspector::record::Connection;
-use wingbeat::inspector::view::Row;
+use wingbeat::inspector::hooks::{Connection, Row};
 
 pub(super) use self::connections::ConnectionList;
 pub(super) use self::filter::FilterEditor;

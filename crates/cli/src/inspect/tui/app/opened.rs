@@ -1,6 +1,6 @@
 //! The open details of a frame or connection.
 
-use wingbeat::inspector::record::Connection;
+use wingbeat::inspector::hooks::Connection;
 
 use super::super::details::{DetailsView, ScrollPane, connection};
 use super::super::frame_details::FrameDetails;

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use wingbeat::inspector::view::Row;
+use wingbeat::inspector::hooks::Row;
 
 use super::super::keys::Motion;
 use super::cursor::ListCursor;

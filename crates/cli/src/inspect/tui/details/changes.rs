@@ -2,7 +2,7 @@
 
 use ratatui::text::{Line, Span};
 use serde_json::Value;
-use wingbeat::inspector::decode::{MAX_CHANGES, changes};
+use wingbeat::inspector::hooks::{MAX_CHANGES, changes};
 
 use super::super::frame_details::FrameDetails;
 use super::super::numbers::took;

@@ -1,7 +1,7 @@
 //! The details of a connection: handshake, counters and end.
 
 use ratatui::text::{Line, Span};
-use wingbeat::inspector::record::{Connection, End, Handshake, Side, Tally};
+use wingbeat::inspector::hooks::{Connection, End, Handshake, Side, Tally};
 
 use super::super::numbers::{count, counted, date, time_of_day};
 use super::super::theme::{TextRole, Theme};

@@ -1,8 +1,7 @@
 //! The view "Header": the bits of a frame header (RFC 6455 §5.2).
 
 use ratatui::text::{Line, Span};
-use wingbeat::inspector::record::Frame;
-use wingbeat::inspector::view::{drawing, fields};
+use wingbeat::inspector::hooks::{Frame, drawing, fields};
 
 use super::super::theme::{TextRole, Theme};
 use super::super::wrapping::{Wrap, one_line};
@@ -61,8 +60,7 @@ fn drawn(row: usize, line: &str, theme: Theme) -> Line<'static> {
 
 #[cfg(test)]
 mod tests {
-    use wingbeat::inspector::format::ndjson;
-    use wingbeat::inspector::record::Entry;
+    use wingbeat::inspector::hooks::{Entry, ndjson};
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! The view "Meaning": what a frame means in the protocol above WebSocket, such as Phoenix.
 
 use ratatui::text::{Line, Span};
-use wingbeat::inspector::decode::Decoded;
+use wingbeat::inspector::hooks::Decoded;
 
 use super::super::frame_details::FrameDetails;
 use super::super::numbers::{date, size, time_of_day, took};

@@ -1,8 +1,7 @@
 //! The view "Frames": all frames of a message, and the control frames between them.
 
 use ratatui::text::{Line, Span};
-use wingbeat::inspector::record::{Frame, Side};
-use wingbeat::inspector::view::meaning;
+use wingbeat::inspector::hooks::{Frame, Side, meaning};
 
 use super::super::frame_details::FrameDetails;
 use super::super::marks::{arrow, flags, kind};

@@ -9,7 +9,7 @@ mod payload;
 mod tree;
 
 use ratatui::text::{Line, Span};
-use wingbeat::inspector::decode::View;
+use wingbeat::inspector::hooks::View;
 
 use super::frame_details::FrameDetails;
 use super::keys::Motion;

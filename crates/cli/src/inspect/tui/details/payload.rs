@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use ratatui::text::{Line, Span};
-use wingbeat::inspector::decode::View;
+use wingbeat::inspector::hooks::View;
 
 use super::super::frame_details::FrameDetails;
 use super::super::numbers::{count, counted};

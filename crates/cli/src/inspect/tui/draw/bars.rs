@@ -4,7 +4,7 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::{Position, Rect};
 use ratatui::style::Modifier;
 use ratatui::text::{Line, Span};
-use wingbeat::inspector::query::QueryError;
+use wingbeat::inspector::hooks::QueryError;
 
 use super::super::app::App;
 use super::super::keys::{BINDINGS, Binding, Focus};

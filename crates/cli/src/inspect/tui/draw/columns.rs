@@ -2,7 +2,7 @@
 
 use ratatui::buffer::Buffer;
 use ratatui::text::{Line, Span};
-use wingbeat::inspector::view::Row;
+use wingbeat::inspector::hooks::Row;
 
 use super::super::app::{App, TimeFormat};
 use super::super::marks::{FLAGS, arrow, flags, kind};

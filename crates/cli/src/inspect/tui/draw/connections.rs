@@ -2,7 +2,7 @@
 
 use ratatui::buffer::Buffer;
 use ratatui::text::{Line, Span};
-use wingbeat::inspector::record::{Connection, Side};
+use wingbeat::inspector::hooks::{Connection, Side};
 
 use super::super::app::App;
 use super::super::numbers::{counted, size};

@@ -3,7 +3,7 @@
 use ratatui::buffer::Buffer;
 use ratatui::style::Modifier;
 use ratatui::text::{Line, Span};
-use wingbeat::inspector::record::Connection;
+use wingbeat::inspector::hooks::Connection;
 
 use super::super::app::{App, DetailsPane, DetailsSubject};
 use super::super::details::{DetailsView, ScrollPane};

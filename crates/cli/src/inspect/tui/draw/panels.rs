@@ -4,7 +4,7 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Clear, Widget};
-use wingbeat::inspector::query::QueryError;
+use wingbeat::inspector::hooks::QueryError;
 
 use super::super::app::App;
 use super::super::keys::BINDINGS;

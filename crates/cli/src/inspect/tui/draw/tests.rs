@@ -7,8 +7,8 @@ use ratatui::buffer::{Buffer, Cell};
 use ratatui::layout::{Position, Rect};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
-use wingbeat::inspector::proxy::{Proxy, ProxyOptions};
-use wingbeat::inspector::{Recorder, RecorderOptions, format};
+use wingbeat::inspector::RecorderOptions;
+use wingbeat::inspector::hooks::{Proxy, ProxyOptions, Recorder, read_recording};
 
 use super::super::script::recording;
 use super::super::session::TuiSession;
@@ -145,7 +145,8 @@ fn screen_of_har(message: &str) -> TestScreen {
     let messages = serde_json::json!([{ "type": "send", "time": 1, "data": message }]);
     let har = serde_json::json!({ "log": { "entries": [{ "_webSocketMessages": messages }] } });
     let recorder = Recorder::new(RecorderOptions::default());
-    recorder.load(format::read(har.to_string().as_bytes()).expect("a HAR"));
+    let recording = read_recording(har.to_string().as_bytes(), &mut |_| Err("no folder".into()));
+    recorder.load(recording.expect("a HAR").entries);
     TestScreen::of(recorder, 140, 40)
 }
 
