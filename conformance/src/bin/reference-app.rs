@@ -182,8 +182,8 @@ async fn start_through_proxy(
     threads: Option<usize>,
     rooms: Option<PathBuf>,
 ) -> Result<(), Box<dyn Error>> {
-    use wingbeat_inspector::proxy::{Proxy, ProxyOptions};
-    use wingbeat_inspector::{Recorder, RecorderOptions};
+    use wingbeat_inspector::RecorderOptions;
+    use wingbeat_inspector::hooks::{Proxy, ProxyOptions, Recorder};
 
     let with_boards = |endpoint| reference_app::with_boards(endpoint, rooms);
     let (running, _) = reference_app::start_with(([127, 0, 0, 1], 0).into(), threads, with_boards)?;

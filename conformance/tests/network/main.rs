@@ -17,8 +17,8 @@ use bytes::Bytes;
 use fastrand::Rng;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use wingbeat_inspector::proxy::{Proxy, ProxyOptions};
-use wingbeat_inspector::{Recorder, RecorderOptions};
+use wingbeat_inspector::RecorderOptions;
+use wingbeat_inspector::hooks::{Proxy, ProxyOptions, Recorder};
 use wingbeat_transport::listen::TlsConfig;
 
 use clients::{Burst, Client, Outcome};

@@ -70,7 +70,9 @@ impl ConnectionArgs {
                 options = options.with_proxy(proxy);
             }
         }
-        options.dial.unix_socket.clone_from(&self.unix);
+        if let Some(path) = &self.unix {
+            options.dial = options.dial.with_unix_socket(path);
+        }
         Ok(options)
     }
 

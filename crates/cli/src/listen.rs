@@ -83,9 +83,10 @@ impl Listen {
 
         rules.push(self.proxy_rule(&networks));
         config.transport = config.transport.with_shared_port(self.shared_port);
-        config.transport.http2.has_websockets = !self.no_http2_websockets;
+        config.transport.http2 = config.transport.http2.with_websockets(!self.no_http2_websockets);
         if let Some(most) = self.max_connections_per_address {
-            config = config.with_max_connections_per_address(Some(most));
+            config.transport =
+                config.transport.with_max_connections_per_address(Some(most)).with_private_addresses_exempt(false);
         }
         Ok((config, watch))
     }
@@ -162,5 +163,5 @@ pub(crate) fn places(running: &Running, config: &wingbeat::transport::Config) ->
             addresses.next().map(|address| format!("{scheme}://{address}"))
         }
     };
-    config.listeners.iter().filter_map(place).collect()
+    config.listeners().iter().filter_map(place).collect()
 }

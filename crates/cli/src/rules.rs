@@ -1,25 +1,17 @@
 //! The summary of the settings, which `serve` prints at its start and with `--check`. No line shows a secret.
 
+use wingbeat::channels::hooks::describe_rate_limits;
 use wingbeat::prelude::*;
 use wingbeat_base::escaped::Escaped;
 
 /// Describes the limits of `config`.
 pub(crate) fn limits(config: &Config) -> [String; 2] {
     let transport = &config.transport;
-    let per_address = transport.max_connections_per_address.unwrap_or(transport.max_connections);
-    let address = if transport.exempts_private_addresses { "public address" } else { "address" };
-    let limits = &config.rate_limits;
-    let rates = [
-        ("connects", limits.connects),
-        ("joins", limits.joins),
-        ("messages", limits.messages),
-        ("refusals", limits.refusals),
-        ("API", limits.api_calls),
-    ];
-    let rates = rates.map(|(name, rate)| rate.map_or_else(|| format!("{name} off"), |rate| format!("{name} {rate}")));
+    let per_address = transport.max_connections_per_address().unwrap_or(transport.max_connections);
+    let address = if transport.exempts_private_addresses() { "public address" } else { "address" };
     [
         format!("connections: {}, and {per_address} from one {address}", transport.max_connections),
-        format!("rates{}: {}", if limits.dry_run { ", only logged" } else { "" }, rates.join(", ")),
+        describe_rate_limits(config),
     ]
 }
 

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use clap::Args;
 use wingbeat::ApiOptions;
+use wingbeat::channels::hooks::{check_secret, count_api_keys};
 use wingbeat::prelude::*;
-use wingbeat::token::Tokens;
 use wingbeat::transport::{Signal, Signals};
 use wingbeat_base::setting::{self, Leak, secret};
 use wingbeat_standalone::Options as Standalone;
@@ -91,7 +91,7 @@ impl Serve {
         let mut rules = Vec::new();
         let (config, certificate_watch) = self.listen.apply(Config::from_env()?, &mut rules)?;
         let metrics = self.metrics_address()?;
-        let has_port = config.transport.listeners.iter().any(|listener| listener.unix_path().is_none());
+        let has_port = config.transport.listeners().iter().any(|listener| listener.unix_path().is_none());
         if let Some(address) = metrics
             && has_port
         {
@@ -128,9 +128,7 @@ impl Serve {
             rules.push("clients of Supabase: served".into());
         }
         let inspect = self.inspector_access(&mut rules)?;
-        if let Some(secret) = &config.secret_key_base {
-            Tokens::new(secret.clone()).map_err(|why| format!("WINGBEAT_SECRET: {why}"))?;
-        }
+        check_secret(&config).map_err(|why| format!("WINGBEAT_SECRET: {why}"))?;
         let api_keys = self.api_keys(&mut rules).map_err(|why| format!("--api-key or WINGBEAT_API_KEY: {why}"))?;
         rules.extend(rules::limits(&config));
         let is_standalone = self.standalone.are_given();
@@ -189,7 +187,7 @@ impl Serve {
     fn api_keys(&self, rules: &mut Vec<String>) -> Result<Vec<&str>, String> {
         let keys = all_keys(&self.api_key)?;
         let port = if self.standalone.has_api_listener() { "a port of its own" } else { "the port for clients" };
-        rules.push(match keys.iter().fold(ApiOptions::new(), ApiOptions::with_key).check_keys()? {
+        rules.push(match count_api_keys(&keys.iter().fold(ApiOptions::new(), ApiOptions::with_key))? {
             0 => "HTTP API: off".into(),
             1 => format!("HTTP API: 1 key, on {port}"),
             count => format!("HTTP API: {count} keys, on {port}"),
@@ -281,7 +279,7 @@ fn announce(lines: Vec<String>) {
 /// Reloads the TLS certificates and Supabase's JWKS file. An error in one of them does not stop the other from being
 /// reloaded.
 fn reload_files(running: &wingbeat::Running, config: &wingbeat::transport::Config, jwks: Option<&JwksFile>) {
-    let has_tls = config.listeners.iter().any(wingbeat::transport::listen::Listener::has_tls);
+    let has_tls = config.listeners().iter().any(wingbeat::transport::listen::Listener::has_tls);
     if has_tls {
         match running.reload_tls() {
             Ok(()) => tracing::info!("reloaded the TLS certificates"),

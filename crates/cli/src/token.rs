@@ -181,7 +181,9 @@ impl Verify {
         let token =
             self.token.map(|Secret(token)| self.key.argument(token)).transpose()?.filter(|token| !token.is_empty());
         let mut options = VerifyOptions::DEFAULT.with_leeway(self.leeway);
-        options.max_age = self.max_age;
+        if let Some(max_age) = self.max_age {
+            options = options.with_max_age(max_age);
+        }
         match open(&tokens, &self.key.salt, token.as_deref(), options) {
             Ok(good) if self.json => {
                 let expires_at = good.expires_at.map(millis);

@@ -10,7 +10,7 @@ use crate::support::{Ended, Peer, accept, listen, read_request, run, wingbeat};
 use rustls::{ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 use wingbeat::websocket::Received;
-use wingbeat_engine::hooks::HeldPort;
+use wingbeat_engine::testing::HeldPort;
 use wingbeat_testkit::{Folder, Identity, Program, read_some, signal};
 
 /// Runs a server on its own thread. Tests join the thread, to check that the server ran to its end without a panic.

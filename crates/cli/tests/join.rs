@@ -11,7 +11,7 @@ use crate::support::screen::Screen;
 use crate::support::{Ended, Peer, accept, listen, run, wingbeat};
 use serde_json::{Value, json};
 use wingbeat::websocket::Received;
-use wingbeat_engine::hooks::HeldPort;
+use wingbeat_engine::testing::HeldPort;
 use wingbeat_testkit::{Program, signal};
 
 /// The lines without their times, sorted, because replies and events can arrive in any order.

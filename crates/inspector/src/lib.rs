@@ -16,6 +16,8 @@
 //! The recorder masks secrets before anyone can read a frame. The exception is a message that a fault rule holds until
 //! you decide what to do with it: that message is shown unmasked so that you can edit it.
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 /// Compiles the examples of the README as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use wingbeat_phoenix::replace_half_surrogates;
+use wingbeat_phoenix::hooks::replace_half_surrogates;
 
 /// The JSON with `\ufffd` in place of each unpaired surrogate. `None` if there is no such surrogate.
 pub(crate) fn without_half_surrogates(json: &str) -> Option<String> {

@@ -7,7 +7,8 @@ use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey};
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use wingbeat_phoenix::{PayloadError, shorten};
+use wingbeat_phoenix::PayloadError;
+use wingbeat_phoenix::hooks::shorten;
 
 use crate::key::{Key, MIN_SECRET_BYTES};
 

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::Algorithm;
 use ring::hmac;
 use serde_json::{Map, Value};
-use wingbeat_phoenix::from_json;
+use wingbeat_phoenix::hooks::from_json;
 
 use crate::key::Key;
 use crate::signature;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use wingbeat_phoenix::shorten;
+use wingbeat_phoenix::hooks::shorten;
 use wingbeat_websocket::hooks::redact;
 
 use crate::expected::show;

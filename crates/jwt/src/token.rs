@@ -5,7 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, AlgorithmFamily};
 use serde_json::{Map, Value};
-use wingbeat_phoenix::shorten;
+use wingbeat_phoenix::hooks::shorten;
 
 use crate::error::Cause;
 use crate::key::Key;

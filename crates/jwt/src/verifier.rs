@@ -10,7 +10,8 @@ use serde_json::{Map, Value};
 use wingbeat_base::LogThrottles;
 use wingbeat_base::escaped::Escaped;
 use wingbeat_channels::token::MAX_TOKEN_BYTES;
-use wingbeat_phoenix::{PayloadError, from_json};
+use wingbeat_phoenix::PayloadError;
+use wingbeat_phoenix::hooks::from_json;
 
 use crate::error::{Cause, SetupError, VerifyError};
 use crate::expected::ExpectedClaims;

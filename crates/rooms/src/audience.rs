@@ -187,7 +187,7 @@ impl Audience {
             Some(ChannelLocation::Here(recipient)) => Some(recipient),
             _ => None,
         };
-        if !hooks::deliver(&self.endpoint, self.address.topic(), event, payload, except) {
+        if !hooks::broadcast_change(&self.endpoint, self.address.topic(), event, payload, except) {
             self.end_members_here(None);
         }
     }

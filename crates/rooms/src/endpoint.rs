@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use tokio::task::JoinSet;
 use wingbeat_channels::hooks::{self, Extension, Inbox, LeaseKeeper};
 use wingbeat_channels::{Adapter, Endpoint};
-use wingbeat_phoenix::TopicPattern;
+use wingbeat_phoenix::hooks::TopicPattern;
 use wingbeat_transport::workers::Workers;
 
 use crate::cluster::{RoomCluster, host};

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use wingbeat_base::{LogThrottle, warn_throttled};
 use wingbeat_channels::pubsub::BoxFuture;
 use wingbeat_channels::{Outcome, Payload, PayloadError, Refusal};
-use wingbeat_phoenix::TopicPattern;
+use wingbeat_phoenix::hooks::TopicPattern;
 
 use crate::audience::Audience;
 use crate::call::Call;

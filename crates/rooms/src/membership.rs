@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 use tokio::task::yield_now;
 use wingbeat_channels::hooks::{self, PushForwarder, Recipient};
 use wingbeat_channels::{Channel, Context, IntoPayload, Outcome, Payload, PayloadError, Refusal};
-use wingbeat_transport::workers::timeout;
+use wingbeat_transport::hooks::timeout;
 
 use crate::access::CallFilter;
 use crate::cluster::remote::{CallLine, CallOrder, RemoteMember};
@@ -49,15 +49,15 @@ pub async fn enter<R: Room>(
 ) -> Result<(Membership<R>, Payload), Refusal> {
     let recipient = recipient(cx);
     let meta = meta.into_payload().map_err(Refusal::internal)?;
-    let (seat, snapshot) = if cx.is_repeating_join() {
+    let (seat, snapshot) = if hooks::is_repeating_join(cx) {
         // A new member would need a snapshot, which the client can get only by rejoining.
-        let seat = cx.take_earlier_seat(&meta).and_then(|seat| seat.downcast().ok());
+        let seat = hooks::take_earlier_seat(cx, &meta).and_then(|seat| seat.downcast().ok());
         (seat.ok_or_else(|| Refusal::reason("the member's meta has changed"))?, Payload::empty())
     } else {
         let (stay, snapshot) = enter_as_new_member::<R>(cx, meta.clone(), &recipient).await?;
         (Arc::new(Seat { stay, recipient }), snapshot)
     };
-    cx.note_seat(Arc::<Seat>::downgrade(&seat), meta);
+    hooks::note_seat(cx, Arc::<Seat>::downgrade(&seat), meta);
     Ok((Membership { seat, forwarder: None, line: None, room: PhantomData }, snapshot))
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 use wingbeat_channels::{EndpointHandle, Outcome, Payload, Refusal, Topic, hooks};
-use wingbeat_transport::workers::timeout;
+use wingbeat_transport::hooks::timeout;
 
 use crate::call::Call;
 use crate::cluster::RoomCluster;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
+use wingbeat_channels::hooks::memory_client;
 use wingbeat_channels::pubsub::Hub;
 use wingbeat_channels::testing::{TestChannel, assert_push, assert_reply, refute_push};
 use wingbeat_channels::{Config, Endpoint, ObservedPush, Observer};
@@ -75,7 +76,7 @@ pub(crate) async fn read_replies(member: &TestChannel, count: usize) -> Vec<(Str
     let mut messages = Vec::new();
     let mut replies = 0;
     while replies < count {
-        let Some(OwnedMessage::Text(text)) = member.socket().__memory_client().try_recv() else {
+        let Some(OwnedMessage::Text(text)) = memory_client(&member.socket()).try_recv() else {
             assert!(Instant::now() < deadline, "only {replies} of {count} replies have come");
             sleep(MS).await;
             continue;
@@ -354,7 +355,7 @@ fn members_send_one_call_at_a_time_while_the_owner_has_no_space() {
         let store = Store::default();
         let options = RoomOptions::new().with_timeout(25 * SECOND);
         let mut config = Config::new().with_secret_key_base("s".repeat(64));
-        config.transport.memory_bytes = 16 << 20;
+        config.transport = config.transport.with_memory_bytes(16 << 20);
         let small = Endpoint::new(config).with_state(store.clone()).with_room::<Job>("job:*", options.clone());
         let owner = Node::start(small.with_room::<List>("list:*", options.clone()).with_adapter(hub.node("owner")));
         call::<List>(owner.0.handle(), PLAIN, Edit::Members).await.unwrap();

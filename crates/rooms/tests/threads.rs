@@ -17,8 +17,8 @@ use crate::app::*;
 fn start(options: RoomOptions) -> (Running, EndpointHandle) {
     let mut config = Config::new().with_secret_key_base("s".repeat(64));
     config.transport = config.transport.with_threads(4);
-    config.transport.listeners = vec![SocketAddr::from(([127, 0, 0, 1], 0)).into()];
-    config.rate_limits = wingbeat_channels::RateLimits::none();
+    config.transport = config.transport.with_listeners([SocketAddr::from(([127, 0, 0, 1], 0)).into()]);
+    config = config.with_rate_limits(wingbeat_channels::RateLimits::none());
     let endpoint = Endpoint::new(config).with_state(Store::default()).with_room::<List>("list:*", options);
     let handle = endpoint.handle();
     (endpoint.socket_with::<User>("/socket", MountOptions::new().with_sse()).start(not_found()).unwrap(), handle)
@@ -118,7 +118,7 @@ fn a_client_that_is_still_reading_a_large_snapshot_gets_the_next_change() {
 fn a_worker_that_is_blocked_does_not_cost_the_lease_in_real_time() {
     let mut config = Config::new().with_secret_key_base("s".repeat(64));
     config.transport = config.transport.with_threads(1);
-    config.transport.listeners = vec![SocketAddr::from(([127, 0, 0, 1], 0)).into()];
+    config.transport = config.transport.with_listeners([SocketAddr::from(([127, 0, 0, 1], 0)).into()]);
     let endpoint = Endpoint::new(config).with_state(Store::default()).with_adapter(Hub::new().node("one"));
     let endpoint = endpoint.with_room::<List>("list:*", RoomOptions::new());
     let running = endpoint.socket::<User>("/socket").start(not_found()).unwrap();

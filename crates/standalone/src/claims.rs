@@ -190,7 +190,7 @@ fn check_size(text: &str, max_bytes: usize) -> Result<(), String> {
 }
 
 fn unexpected(expected: &str, json: &str) -> String {
-    format!("expected {expected}, found {}", wingbeat::phoenix::shorten(json))
+    format!("expected {expected}, found {}", wingbeat::phoenix::hooks::shorten(json))
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use axum::http::{HeaderValue, Response};
 use parking_lot::Mutex;
 use tracing::Level;
 use wingbeat::LongPollOptions;
-use wingbeat::channels::hooks::memory;
+use wingbeat::channels::hooks::{memory, standalone_mount_options};
 use wingbeat::client::Bytes;
 use wingbeat::phoenix::events;
 use wingbeat::prelude::*;
@@ -31,14 +31,11 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn mount_options(origins: CheckOrigin) -> MountOptions {
-        MountOptions::new()
+        standalone_mount_options()
             .with_check_origin(origins)
             .with_auth_token(true)
             .with_longpoll(LongPollOptions::new())
             .with_sse()
-            .with_public_reasons()
-            .with_channel_renewals()
-            .with_presence_states()
             // The frame limit is above the limit of a push, so that a push that is a little too large gets an error
             // reply and does not end the connection.
             .with_max_frame_size(4 * MAX_PUSH_BYTES)

@@ -9,9 +9,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tracing::{Instrument as _, Level};
-use wingbeat::channels::hooks::{admit_relay, is_pattern, is_revoked_in, log_refused_renewal, name_in_log};
-use wingbeat::phoenix::hooks::{PayloadCheck, check_readable};
-use wingbeat::phoenix::{FromEvent, Name, PayloadError, PayloadRef, events, shorten};
+use wingbeat::channels::hooks::{
+    admit_relay, ask_for_credentials, is_pattern, is_revoked_in, log_refused_renewal, name_in_log,
+};
+use wingbeat::phoenix::hooks::{check_readable, shorten};
+use wingbeat::phoenix::{FromEvent, Name, PayloadCheck, PayloadError, PayloadRef, events};
 use wingbeat::prelude::*;
 use wingbeat::presence::{PRESENCE_DIFF, PRESENCE_STATE, TrackError};
 use wingbeat::token::TokenError;
@@ -212,7 +214,7 @@ impl Member {
     /// the client answers with stale tokens.
     fn ask_for(&mut self, token: AwaitedToken, cx: &mut Context<Self>) {
         if self.awaited.replace(token).is_none() {
-            cx.ask_for_credentials();
+            ask_for_credentials(cx);
         }
     }
 

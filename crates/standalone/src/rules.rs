@@ -6,7 +6,7 @@
 use std::ops::BitOr;
 use std::sync::Arc;
 
-use wingbeat::phoenix::{TopicPattern, shorten};
+use wingbeat::phoenix::hooks::{TopicPattern, shorten};
 
 /// The placeholder with this name stands for the id of the user.
 pub(crate) const SUB: &str = "sub";

@@ -8,7 +8,7 @@ use http::StatusCode;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 use wingbeat_channels::{Payload, Topic};
-use wingbeat_phoenix::from_json;
+use wingbeat_phoenix::hooks::from_json;
 
 use crate::flag::privacy;
 use crate::http::{message, unprocessable};

@@ -12,7 +12,7 @@ use wingbeat_channels::hooks::{
     LogConfirmation, admit_relay, begin_broadcast, check_broker, log_failed_broadcast, name_in_log, subscriber_id,
 };
 use wingbeat_channels::{Context, Outcome, Payload, Reply, SocketRef};
-use wingbeat_phoenix::from_json;
+use wingbeat_phoenix::hooks::from_json;
 use wingbeat_transport::hooks::OwnTask;
 
 use crate::channel::{RealtimeChannel, TOO_MANY_EVENTS, push_error, shut_down};

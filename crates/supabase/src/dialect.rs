@@ -17,7 +17,8 @@ use tokio::time::Instant;
 use wingbeat_base::address::key_of;
 use wingbeat_base::bucket::{BucketTable, Refill, SharedBucket, nanos};
 use wingbeat_channels::{CheckOrigin, Endpoint, History, MountOptions, Refusal};
-use wingbeat_phoenix::{Serializer, TopicPattern};
+use wingbeat_phoenix::Serializer;
+use wingbeat_phoenix::hooks::TopicPattern;
 
 use crate::claims::Claims;
 use crate::http::BroadcastMount;

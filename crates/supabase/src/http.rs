@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 use wingbeat_channels::hooks::{begin_broadcast, check_broker, log_failed_broadcast};
 use wingbeat_channels::pubsub::BroadcastError;
 use wingbeat_channels::{EndpointHandle, Params, Payload, Topic};
-use wingbeat_transport::mount::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, ResponseBody};
+use wingbeat_transport::hooks::{BodyError, HttpAnswer, HttpMount, RequestBody, ResponseBody};
+use wingbeat_transport::mount::Request;
 
 use crate::batch::{self, AddressedMessage};
 use crate::claims::Claims;

@@ -245,7 +245,9 @@ pub enum TokenError {
 }
 
 fn of_key(name: &Option<String>) -> String {
-    name.as_ref().map(|name| format!(" for key ID (kid) {:?}", wingbeat_phoenix::shorten(name))).unwrap_or_default()
+    name.as_ref()
+        .map(|name| format!(" for key ID (kid) {:?}", wingbeat_phoenix::hooks::shorten(name)))
+        .unwrap_or_default()
 }
 
 impl TokenError {

@@ -19,6 +19,7 @@
 //! [`Supabase::mount`] mounts [`RealtimeSocket`], whose channels are `RealtimeChannel`s, and `BroadcastMount` for
 //! HTTP. The `SupabaseV1` and `SupabaseV2` serializers translate messages for both.
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
 // Only `worker/post.rs` of the channels crate hands work to a worker, see `clippy.toml`.
 #![deny(clippy::disallowed_methods)]
 

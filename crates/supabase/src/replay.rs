@@ -14,7 +14,7 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 use wingbeat_channels::hooks::{KeptAt, kept_at};
 use wingbeat_channels::{Broadcast, Context, Payload, SubscribeError};
-use wingbeat_phoenix::from_json;
+use wingbeat_phoenix::hooks::from_json;
 
 use crate::channel::RealtimeChannel;
 use crate::join::RealtimeJoin;

@@ -96,9 +96,8 @@ impl Bench {
 
     async fn measure(&self, threads: usize) -> Result<BenchReport, Failure> {
         let mut options = self.connection_args.options(&self.url)?;
-        options.dial.takes_turns = false;
         // The measurement is over at the close, so the report does not wait for a server that is behind.
-        options.socket = options.socket.with_close_timeout(Duration::from_secs(5));
+        options.socket = options.socket.with_normal_close_timeout(Duration::from_secs(5));
         let progress = BenchProgress::new(self.duration);
         let begin = Instant::now();
         let connections = self.open(options, &progress).await?;

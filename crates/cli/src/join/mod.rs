@@ -14,7 +14,9 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
-use wingbeat::channels_client::{ClientSocketOptions, HistoryOptions, InvalidSocket, Payload, Socket, Transport};
+use wingbeat::channels_client::{
+    ClientSocketOptions, HistoryOptions, InvalidSocket, Payload, Socket, Transport, V1Json,
+};
 
 use self::flow::LONG_TIMEOUT;
 use self::session::JoinSession;
@@ -147,8 +149,12 @@ impl Join {
             return Err(Failure::usage("with --last or --since, --params must be a JSON object".to_owned()));
         }
         let mut options = HistoryOptions::default();
-        options.last = self.last;
-        options.since = self.since.clone();
+        if let Some(last) = self.last {
+            options = options.with_last(last);
+        }
+        if let Some(since) = &self.since {
+            options = options.with_since(since.clone());
+        }
         Ok(Some(options))
     }
 
@@ -171,7 +177,7 @@ impl Join {
             options = options.with_auth_token(token);
         }
         Ok(match self.vsn {
-            VersionArg::One => options.with_version_1(),
+            VersionArg::One => options.with_serializer("1.0.0", V1Json),
             VersionArg::Two => options,
         })
     }

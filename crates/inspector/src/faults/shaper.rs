@@ -16,7 +16,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use wingbeat_base::SeededRandom;
 use wingbeat_websocket::deflate::DeflatePool;
-use wingbeat_websocket::{FrameFinder, MessageKind, Opcode};
+use wingbeat_websocket::hooks::FrameFinder;
+use wingbeat_websocket::{MessageKind, Opcode};
 
 use super::Rules;
 use super::effects::Effects;

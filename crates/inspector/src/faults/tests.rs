@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use wingbeat_websocket::deflate::{Compression, DeflateConfig, DeflatePool};
-use wingbeat_websocket::{Connection, FrameFinder, MessageKind};
+use wingbeat_websocket::hooks::FrameFinder;
+use wingbeat_websocket::{Connection, MessageKind};
 
 use super::*;
 use crate::record::Origin;

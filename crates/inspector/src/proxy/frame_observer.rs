@@ -1,7 +1,8 @@
 //! Finds the frames of one direction in the forwarded bytes, and records them. It must see each byte once and in order,
 //! because the proxy inserts its own frames only between two frames that were found here.
 
-use wingbeat_websocket::{FrameFinder, Opcode, RawFrame};
+use wingbeat_websocket::hooks::FrameFinder;
+use wingbeat_websocket::{Opcode, RawFrame};
 
 use super::commands::ProxyCommands;
 use crate::record::{Origin, Side, Timestamp};

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use http::header::SEC_WEBSOCKET_PROTOCOL;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri, Version, response};
 use wingbeat_transport::observer::Redaction;
-use wingbeat_websocket::handshake::answer_faults;
+use wingbeat_websocket::hooks::answer_faults;
 
 use super::ProxyContext;
 use super::commands::ProxyCommands;

@@ -5,7 +5,7 @@
 use http::HeaderMap;
 use http::header::{HeaderValue, SEC_WEBSOCKET_EXTENSIONS};
 use wingbeat_websocket::deflate::{DeflateConfig, DeflateParams, DeflatePool};
-use wingbeat_websocket::handshake::offered_extensions;
+use wingbeat_websocket::hooks::offered_extensions;
 use wingbeat_websocket::{Connection, Limits, MessageKind, ProtocolError, RawFrame, Received, Role};
 
 use crate::record::Side;
@@ -168,7 +168,7 @@ impl MessageReader {
                 RawFrame { payload: &[], ..*frame }.encode(&mut wire);
                 read_message(reader, pool, &mut wire)?;
             }
-            let limit = self.limits.max_frame_bytes;
+            let limit = self.limits.max_frame_bytes();
             return Err(ProtocolError::FrameTooBig { limit });
         }
         frame.encode(&mut wire);

@@ -164,7 +164,7 @@ fn connect_options(session: &Session, options: &ConnectOptions) -> ConnectOption
     let mut options = options.clone();
     // A replay has waited for its answers before it closes, so the close timeout also applies to the code 1000.
     let close_timeout = options.socket.close_timeout;
-    options.socket = options.socket.with_close_timeout(close_timeout);
+    options.socket = options.socket.with_normal_close_timeout(close_timeout);
     let request = &mut options.socket.request;
     if request.subprotocols.is_empty() {
         let offered =

@@ -7,7 +7,8 @@ use crate::record::{Connection, Entry, Frame, Handshake, Side, Timestamp};
 use crate::recorder::{Recorder, RecorderOptions, Tape};
 use crate::tests::read_entries;
 use crate::view::Watcher;
-use wingbeat_websocket::{FrameFinder, ProtocolError};
+use wingbeat_websocket::ProtocolError;
+use wingbeat_websocket::hooks::FrameFinder;
 
 /// Records the frames in `wire` as sent by `from`.
 fn say(tape: &Tape, from: Side, wire: &[u8]) {

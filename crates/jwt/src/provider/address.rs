@@ -69,7 +69,7 @@ impl Jwks {
             "http" => ("http", "ws"),
             _ => return Err(invalid(&"expected a URL that begins with https://")),
         };
-        if wingbeat_client::take_credentials(url).1.is_some() {
+        if wingbeat_client::hooks::take_credentials(url).1.is_some() {
             return Err(invalid(&"expected a URL without user and password"));
         }
         let rest = rest.split('#').next().unwrap_or_default();
@@ -120,10 +120,12 @@ impl Jwks {
     }
 
     async fn connect_and_request(&self) -> Result<Bytes, String> {
-        let mut options = ConnectionOptions::default().with_dial(self.dial.clone()).with_retry(Retry::never());
-        options.max_body_bytes = MAX_BODY_BYTES;
+        let options = ConnectionOptions::default()
+            .with_dial(self.dial.clone())
+            .with_retry(Retry::never())
+            .with_max_body_bytes(MAX_BODY_BYTES);
         let (connection, _) = Connection::open(&self.origin(), options).map_err(|error| error.to_string())?;
-        connection.wait_for_lookup().await;
+        wingbeat_client::hooks::wait_for_lookup(&connection).await;
         let fetched = tokio::time::timeout(TIMEOUT, self.request(&connection)).await;
         fetched.map_err(|_| format!("no complete answer within {TIMEOUT:?}"))?
     }

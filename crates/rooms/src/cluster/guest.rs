@@ -331,7 +331,7 @@ impl Guest {
     /// room, so this ends their channels.
     fn deliver(&self, state: &mut GuestState, topic: &Topic, event: &str, payload: Payload, except: Option<u64>) {
         let except = except.and_then(|id| state.member(topic, id));
-        if !hooks::deliver(&self.endpoint, topic, event, payload, except) {
+        if !hooks::broadcast_change(&self.endpoint, topic, event, payload, except) {
             state.end_mirror(topic, |_| true);
         }
     }

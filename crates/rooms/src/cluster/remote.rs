@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use tokio::sync::oneshot;
 use wingbeat_channels::hooks::{ForwardedOutcome, Recipient};
 use wingbeat_channels::{Outcome, Payload, Topic};
-use wingbeat_transport::workers::timeout;
+use wingbeat_transport::hooks::timeout;
 
 use super::RoomCluster;
 use super::fair_queue::SendLane;

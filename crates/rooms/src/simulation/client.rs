@@ -4,6 +4,7 @@ use std::hash::Hash as _;
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use wingbeat_channels::hooks::memory_client;
 use wingbeat_channels::testing::TestSocket;
 use wingbeat_transport::{Message, OwnedMessage};
 
@@ -134,7 +135,7 @@ impl BoardClient {
         let text = format!(r#"["{}","{message_ref}","{}","{event}",{payload}]"#, self.joins, TOPICS[self.topic]);
         tracing::debug!(node, "a client sends {text:.100}");
         // If the connection is closed, `receive` notices it.
-        let _ = socket.__memory_client().send(Message::Text(&text));
+        let _ = memory_client(socket).send(Message::Text(&text));
     }
 }
 
@@ -143,14 +144,14 @@ impl BoardClient {
     /// Handles all messages that have arrived.
     pub(super) fn receive(&mut self) {
         let Some((node, socket)) = self.connection.clone() else { return };
-        while let Some(message) = socket.__memory_client().try_recv() {
+        while let Some(message) = memory_client(&socket).try_recv() {
             let OwnedMessage::Text(text) = message else { panic!("expected text, got {message:?}") };
             tracing::debug!(node, connection = ?socket.connection(), "a client gets {:.200}", &*text);
             world(|world| (world.now, &*text).hash(&mut world.truth.trace));
             self.handle_message(node, &text);
         }
         world(|world| self.note_calls_ahead(node, &mut world.truth));
-        if socket.__memory_client().is_over() {
+        if memory_client(&socket).is_over() {
             self.disconnect();
         }
     }

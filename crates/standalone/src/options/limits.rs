@@ -48,7 +48,9 @@ impl ConnectionOptions {
         let max_push_bytes = self.max_push_bytes()?;
         // A small limit for pushes must not refuse a join with a long token.
         mount.max_frame_size = mount.max_frame_size.max(4 * max_push_bytes);
-        mount.compress = self.compress.then(DeflateConfig::default);
+        if self.compress {
+            mount = mount.with_compress(DeflateConfig::default());
+        }
         rules.push(format!(
             "each connection: {} channels, pushes of {}, idle for {}, compression {}",
             mount.max_channels_per_transport,

@@ -20,7 +20,7 @@ use clap::Args;
 use wingbeat::ApiOptions;
 use wingbeat::channels::hooks::{enforce_topic_revocations, listen_address};
 use wingbeat::jwt::Verifier;
-use wingbeat::phoenix::TopicPattern;
+use wingbeat::phoenix::hooks::TopicPattern;
 use wingbeat::prelude::*;
 use wingbeat::transport::listen::Listener;
 use wingbeat_base::setting::secret::Secret;
@@ -172,7 +172,7 @@ impl Options {
         let address = values::address(address).map_err(named("api-listen"))?;
         // The two addresses must differ. With a shared port, both listeners would start without an error, and each
         // would get some of the connections that are meant for the other.
-        let listeners = &config.transport.listeners;
+        let listeners = config.transport.listeners();
         let has_port = listeners.is_empty() || listeners.iter().any(|listener| listener.unix_path().is_none());
         if has_port && address == config.transport.listen && address.port() != 0 {
             return Err(
@@ -180,8 +180,8 @@ impl Options {
             );
         }
         // The default address becomes an explicit listener, because adding a first listener would otherwise replace it.
-        if config.transport.listeners.is_empty() {
-            config.transport.listeners.push(config.transport.listen.into());
+        if config.transport.listeners().is_empty() {
+            config.transport = config.transport.clone().with_listener(config.transport.listen.into());
         }
         Ok(config.with_listener(Listener::tcp(address).with_exclusive_path("/api")))
     }

@@ -21,7 +21,7 @@ use time::format_description::well_known::Rfc3339;
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout};
 use wingbeat::client::connection::{self, Connection, ConnectionOptions, Part};
-use wingbeat::client::hooks::unused_proxy_remark;
+use wingbeat::client::hooks::{unused_proxy_remark, wait_for_lookup};
 use wingbeat::client::{Bytes, DialOptions};
 use wingbeat::online::{Change, Reporter, Retry};
 
@@ -152,11 +152,12 @@ impl Webhook {
         {
             return Ok(response);
         }
-        let mut options = ConnectionOptions::default().with_retry(connection::Retry::never());
-        options.dial = self.dial.clone();
-        options.max_body_bytes = MAX_BODY_BYTES;
+        let options = ConnectionOptions::default()
+            .with_retry(connection::Retry::never())
+            .with_dial(self.dial.clone())
+            .with_max_body_bytes(MAX_BODY_BYTES);
         let (connection, _) = Connection::open(&self.origin, options)?;
-        connection.wait_for_lookup().await;
+        wait_for_lookup(&connection).await;
         self.post_in_time(connection, change, false).await?
     }
 

@@ -21,7 +21,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
-use wingbeat_channels::token::read_term;
+use wingbeat_channels::token::hooks::read_term;
 
 use tree::Tree;
 

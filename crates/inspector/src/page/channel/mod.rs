@@ -12,9 +12,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, OwnedMutexGuard, oneshot};
 use tokio::time::{Instant, timeout_at};
-use wingbeat_channels::{
-    Channel, Context, Joined, Level, Outcome, Payload, Refusal, Reply, SocketRef, Topic, TopicCount,
-};
+use wingbeat_channels::pubsub::TopicCount;
+use wingbeat_channels::{Channel, Context, Joined, Level, Outcome, Payload, Refusal, Reply, SocketRef, Topic};
 
 use self::files::FileTransfers;
 use super::request::InspectorRequest;

@@ -68,7 +68,9 @@ async fn cl_in1_a_client_and_a_server_of_ours_notice_nothing() {
         (Some(DeflateConfig::DEFAULT.with_min_bytes(0).with_client_takeover(true).with_server_takeover(true)), true),
     ] {
         let mut options = SocketOptions::default();
-        options.deflate = deflate;
+        if let Some(deflate) = deflate {
+            options = options.with_deflate(deflate);
+        }
         let server = echo(options);
         let proxy = RunningProxy::to(&format!("ws://{}", server.local_addr())).await;
         let mut asked = ConnectOptions::default();

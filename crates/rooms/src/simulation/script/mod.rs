@@ -88,7 +88,7 @@ impl Script {
         // slow.
         static CONFIG: LazyLock<Config> = LazyLock::new(|| {
             let mut config = Config::new().with_secret_key_base("0".repeat(64));
-            config.transport.read_buffer_bytes = 0;
+            config.transport = config.transport.with_read_buffer_bytes(0);
             config
         });
         let (topics, saves_before_reply) = (1 + usize::from(random.chance(30)), random.chance(40));
