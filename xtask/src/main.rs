@@ -1,5 +1,6 @@
 //! Tests, checks and measures the project, and builds its manual. `cargo xtask --help` lists the commands.
 
+mod api_docs;
 mod autobahn;
 mod bench;
 mod book;
@@ -20,6 +21,7 @@ mod pack;
 mod planted;
 mod platforms;
 mod projects;
+mod public_api;
 mod quick;
 mod release;
 mod report;
@@ -128,6 +130,8 @@ enum Command {
     Pack,
     /// Renews the types of the npm package from the JSDoc of the browser client.
     ClientTypes,
+    /// Renews the listing of the public Rust API in docs/internals.
+    PublicApi,
 }
 
 fn main() -> ExitCode {
@@ -195,5 +199,6 @@ fn run(command: Command) -> Result<bool, Failure> {
             install::tools(&workspace, steps::NPM)?;
             client_types::renew(&workspace).map(|()| true)
         }
+        Command::PublicApi => public_api::renew(&workspace).map(|()| true),
     }
 }

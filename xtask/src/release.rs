@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use crate::public_api;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
@@ -19,9 +20,10 @@ pub(crate) fn build_documentation(workspace: &Workspace) -> Result<(), Failure> 
     workspace.run_linted(workspace.cargo(DOC).args(["--example", "echo"]).env("RUSTDOCFLAGS", "-D warnings")).map(drop)
 }
 
-/// Builds the documentation. `--all` repeats this with the compiler and the settings of docs.rs.
+/// Builds the documentation, and compares it with the listing of the public API. `--all` repeats the build with the
+/// compiler and the settings of docs.rs.
 pub(crate) fn documentation(workspace: &Workspace) -> Result<Tally, Failure> {
-    build_documentation(workspace)?;
+    public_api::check(workspace)?;
     if !workspace.is_thorough {
         return Ok(Tally::PASSED);
     }

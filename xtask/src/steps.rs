@@ -167,7 +167,7 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("clippy", Computes, clippy,
         "no warning, all targets, all features"),
     Step::new("doc", Computes, release::documentation,
-        "the documentation builds without a warning (--all: also as on docs.rs)"),
+        "the API docs build without a warning (--all: also as on docs.rs), and match the listing of the public API"),
     Step::new("package", Computes, release::packages,
         "every crate can be packaged for the registry (--all: and built from its package)"),
     Step::new("scripts", Computes, scripts::check,

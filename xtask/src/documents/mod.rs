@@ -16,6 +16,7 @@ use std::rc::Rc;
 
 use cargo_metadata::{Metadata, MetadataCommand};
 
+use crate::api_docs;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 use api::Api;
@@ -84,7 +85,7 @@ impl<'h> Project<'h> {
             }
             files.insert(name);
         }
-        let api = if workspace.is_incremental { None } else { Some(Api::read(workspace)?) };
+        let api = if workspace.is_incremental { None } else { Some(Api::of(&api_docs::read(workspace)?)) };
         Ok(Self { files, documents, doctested, api, metadata, help, usages: RefCell::default() })
     }
 

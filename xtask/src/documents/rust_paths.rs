@@ -59,20 +59,21 @@ fn is_in_name(char: char) -> bool {
 mod tests {
     use super::super::tests::project;
     use super::*;
+    use crate::api_docs::Page;
 
-    const PAGES: [(&str, &str); 6] = [
+    const PAGES: [(&str, &str); 5] = [
         ("wingbeat", r#"<dt id="reexport.a"><code>pub use wingbeat_a as a;</code>"#),
         ("wingbeat_a", r#"<dt id="reexport.Hub"><code>pub use <a title="struct wingbeat_a::pubsub::Hub"></a></code>"#),
         ("wingbeat_a::pubsub::Hub", r#"<section id="method.new"><span id="structfield.size"><h2 id="fields">"#),
         ("wingbeat_a::Outcome", r#"<section id="variant.NoReply">"#),
         ("wingbeat_a::redis::Redis", ""),
-        ("wingbeat_a::private::Outcome", "<title>Redirection</title>"),
     ];
 
     #[test]
     fn paths_must_be_public() {
         let mut project = project(&[]);
-        project.api = Some(Api::parse(&PAGES.map(|(path, html)| (path.to_owned(), html.to_owned()))));
+        let pages = PAGES.map(|(path, html)| Page { kind: String::new(), path: path.into(), html: html.into() });
+        project.api = Some(Api::of(&pages));
         project.files.insert("crates/a/src/private.rs".to_owned());
         let document = Document::parse("```rust\nenum Said { Hello(Hub) }\n```");
         for (code, wrong) in [
