@@ -39,9 +39,9 @@ test("each flag has a variable, and the help, the manual and the server know the
   }
 });
 
-test("the command lines and variables of earlier manuals still work", limit, async () => {
+test("the command lines and variables that the last release documents still work", limit, async () => {
   const env = { PATH: `${dirname(variable("WINGBEAT_BINARY"))}:${process.env.PATH}` };
-  const script = write("earlier.sh", read("conformance/standalone/earlier-manuals.sh"));
+  const script = write("documented.sh", read("conformance/standalone/documented-commands.sh"));
   const { isOk, stderr } = await run(["-ex", script], env, "/bin/sh");
   assert.ok(isOk, stderr.slice(-1_000));
 });

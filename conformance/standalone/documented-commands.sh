@@ -1,4 +1,4 @@
-# The command lines, options and variables in the manuals of earlier releases. Add lines, and never change one.
+# Command lines, options and variables that the last release documents, so they must keep working.
 # Hosts are replaced by this machine, and placeholders by values. settings.test.js runs this file in an empty folder.
 
 # A server only checks its settings. A command that needs a peer only reads its arguments.
