@@ -1,5 +1,5 @@
-// Follows topics with the browser's own `EventSource`. Pages have copied this function from the manual of 0.1.0, so it
-// must keep working. Only `onError` is added, for the judge.
+// Follows topics with the browser's own `EventSource`, and resumes with the `last_event_id` parameter after the browser
+// has given up. `onError` is for the judge.
 
 /**
  * @param {string} url
