@@ -23,8 +23,6 @@ pub struct Faults {
     pub is_mute: bool,
     /// Envelopes with this text near their start are lost.
     pub loses: Option<&'static str>,
-    /// This text is removed from near the start of each envelope.
-    pub removes: Option<&'static str>,
     /// The node also receives its own envelopes, as with some brokers.
     pub echoes: bool,
     /// Envelopes wait until the next flush.

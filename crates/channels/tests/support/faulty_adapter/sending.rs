@@ -83,7 +83,7 @@ impl FaultyAdapter {
         });
     }
 
-    pub(super) fn send(&self, mut outgoing: Outgoing) -> Result<(), AdapterError> {
+    pub(super) fn send(&self, outgoing: Outgoing) -> Result<(), AdapterError> {
         if self.faults().ignored_topics.iter().any(|prefix| outgoing.topic.starts_with(prefix)) {
             return Ok(());
         }
@@ -102,11 +102,6 @@ impl FaultyAdapter {
         }
         if faults.is_mute || faults.loses.is_some_and(|text| outgoing.find(text).is_some()) {
             return Ok(());
-        }
-        if let Some(text) = faults.removes
-            && let Some(at) = outgoing.find(text)
-        {
-            outgoing.envelope = [&outgoing.envelope[..at], &outgoing.envelope[at + text.len()..]].concat().into();
         }
         let echoes = faults.echoes;
         let holds = faults.holds;
