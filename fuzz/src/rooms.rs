@@ -23,7 +23,7 @@ const MAX_STEPS: usize = 16;
 /// must be fast.
 static CONFIG: LazyLock<Config> = LazyLock::new(|| {
     let mut config = Config::new();
-    config.transport.read_buffer_bytes = 0;
+    config.transport = config.transport.clone().with_read_buffer_bytes(0);
     config
 });
 

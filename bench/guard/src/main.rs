@@ -16,9 +16,8 @@ use std::hint::black_box;
 use std::process::ExitCode;
 
 use wingbeat_phoenix::{Serializer as _, V2Json};
-use wingbeat_websocket::{
-    Connection, Limits, MessageKind, Opcode, ProtocolError, Received, Role, encode_server_header,
-};
+use wingbeat_websocket::hooks::encode_server_header;
+use wingbeat_websocket::{Connection, Limits, MessageKind, Opcode, ProtocolError, Received, Role};
 
 /// A measured operation, and how often it is repeated.
 struct Operation {

@@ -57,8 +57,7 @@ impl Site {
         let own = Identity::localhost();
         let tls = TlsConfig::from_pem(own.certificate.as_bytes(), own.key.as_bytes());
         let tls = tls.expect("a certificate with its key");
-        let servers =
-            [wingbeat_transport::Config::default().read_buffer_bytes, 0].map(|bytes| EchoServer::start(&tls, bytes));
+        let servers = [512 << 10, 0].map(|bytes| EchoServer::start(&tls, bytes));
         let mut noise = vec![0; 2 * MAX_MESSAGE_BYTES];
         Rng::with_seed(0).fill(&mut noise);
         Self { servers, tls, recorder: Recorder::new(RecorderOptions::default()), noise: noise.into() }

@@ -35,7 +35,7 @@ fn a_drain_delivers_what_the_client_has_sent() {
         scenario.drain_at = Some(drain_at);
         let outcome = scenario.run();
         // A loop that still takes earlier input after half of the drain can no longer answer it, and is told so.
-        let is_cut_short = outcome.server.received_after(drain_at + Drain::default().within / 2) > 0;
+        let is_cut_short = outcome.server.received_after(drain_at + Drain::default().within() / 2) > 0;
         if is_cut_short && outcome.server.end().limit().is_some() {
             assert_eq!(outcome.server.end().limit(), Some("shutdown_timeout"));
             assert_all_arrived(&outcome, CloseCode::SERVICE_RESTART);

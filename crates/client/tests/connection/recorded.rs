@@ -7,7 +7,7 @@ use std::process::Command;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Request};
 use wingbeat_client::connection::{Connection, ConnectionOptions, Exchange, Protocols, RequestError};
-use wingbeat_engine::hooks::find_or_skip;
+use wingbeat_engine::testing::find_or_skip;
 use wingbeat_testkit::Program;
 
 use Body::{Pieces, PiecesAfterResponse, Whole};
