@@ -31,7 +31,7 @@ where
     M: Fn(&Request) -> Result<Accept, Response<Bytes>> + Send + Sync + 'static,
 {
     fn check_origin(&self) -> &CheckOrigin {
-        &self.options.check_origin
+        self.options.check_origin()
     }
 
     fn open<'a>(&'a self, request: &'a Request, _: Params) -> OpenFuture<'a> {

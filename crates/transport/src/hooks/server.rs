@@ -7,6 +7,7 @@ use crate::in_memory::MemoryStream;
 use crate::mount::http_mount::HttpMount;
 use crate::mount::{Accept, AnyMount, Request, Upgrade};
 use crate::observer::Redaction;
+use crate::options::CheckOrigin;
 use crate::options::drain::Drainer;
 use crate::server::last_task::LastTask;
 use crate::workers::{OpenError, WorkerId};
@@ -58,6 +59,12 @@ impl SocketOptions {
     pub fn with_reading_during_bursts(mut self) -> Self {
         self.reads_during_bursts = true;
         self
+    }
+
+    /// For long polling: which origins may connect.
+    #[must_use]
+    pub fn check_origin(&self) -> &CheckOrigin {
+        &self.check_origin
     }
 
     /// Sets what decides how these connections are closed when the server drains.
