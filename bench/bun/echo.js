@@ -1,4 +1,4 @@
-// An echo server with Bun's default compression.
+// A server with Bun's default compression. Messages to `/pub` go to all clients on `/sub`, and other paths echo.
 
 import { parseArgs } from "node:util"
 
@@ -11,19 +11,25 @@ const server = Bun.serve({
   hostname,
   port: Number(port),
   fetch: upgrade,
-  websocket: { message: echo, perMessageDeflate: true },
+  websocket: { open, message, perMessageDeflate: true },
 })
 console.log(`listening on ${hostname}:${server.port}`)
 
 /** @param {Request} request */
 function upgrade(request) {
-  return server.upgrade(request) ? undefined : new Response(null, { status: 400 })
+  return server.upgrade(request, { data: new URL(request.url).pathname }) ? undefined : new Response(null, { status: 400 })
+}
+
+/** @param {{data: string, subscribe(topic: string): void}} socket */
+function open(socket) {
+  if (socket.data === "/sub") socket.subscribe("all")
 }
 
 /**
- * @param {{send(text: string, compress: boolean): void}} socket
+ * @param {{data: string, send(text: string, compress: boolean): void}} socket
  * @param {string} text
  */
-function echo(socket, text) {
-  socket.send(text, true)
+function message(socket, text) {
+  if (socket.data === "/pub") server.publish("all", text, true)
+  else socket.send(text, true)
 }

@@ -1,4 +1,5 @@
-// An echo server with the default compression of ws, the WebSocket library below Socket.IO.
+// A server with the default compression of ws, the WebSocket library below Socket.IO. Messages to `/pub` go to all
+// clients on `/sub`, and other paths echo.
 
 import { parseArgs } from "node:util"
 import { WebSocketServer } from "ws"
@@ -9,6 +10,15 @@ const server = new WebSocketServer({ host, port: Number(port), perMessageDeflate
   const address = /** @type {import("node:net").AddressInfo} */ (server.address())
   console.log(`listening on ${host}:${address.port}`)
 })
-server.on("connection", (socket) => {
-  socket.on("message", (data, binary) => socket.send(data, { binary }))
+/** @type {Set<import("ws").WebSocket>} */
+const subscribers = new Set()
+server.on("connection", (socket, request) => {
+  if (request.url === "/sub") {
+    subscribers.add(socket)
+    socket.on("close", () => subscribers.delete(socket))
+  }
+  const receivers = request.url === "/pub" ? subscribers : [socket]
+  socket.on("message", (data, binary) => {
+    for (const receiver of receivers) receiver.send(data, { binary })
+  })
 })

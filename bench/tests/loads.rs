@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use wingbeat_bench::load::channels::{ChannelFanoutLoad, SHARED_TOPIC, SOCKET_PATH};
-use wingbeat_bench::load::compressed_echo::CompressedEchoLoad;
+use wingbeat_bench::load::compression::{CompressionLoad, Route};
 use wingbeat_bench::load::documents::Document;
 use wingbeat_bench::load::echo::EchoLoad;
 use wingbeat_bench::load::fanout::FanoutLoad;
@@ -128,15 +128,17 @@ fn echoes_broadcasts_and_handshakes_run_over_tls() {
 }
 
 #[test]
-fn a_compressed_echo_must_come_back_compressed() {
+fn echoes_and_broadcasts_must_arrive_compressed() {
     let (_server, target) = start(SERVERS[1], 1);
-    let prepare = |size| CompressedEchoLoad::prepare(&target, "/deflate", Document::Chat, size);
-    let load = prepare(64 << 10).expect("the server echoes");
-    assert!(load.echo_bytes().all(|bytes| bytes < 32 << 10));
-    let report = load.run(&target, 5, DURATION).expect("the load runs");
-    assert!(report.messages >= 5, "{report}");
-    let error = prepare(256).expect_err("small messages are not compressed");
-    assert!(error.to_string().starts_with("expected a compressed message"), "{error}");
+    for (route, min_messages) in [(Route::Echo, 5), (Route::Broadcast, 1)] {
+        let prepare = |size| CompressionLoad::prepare(&target, route, Document::Prose, size);
+        let load = prepare(64 << 10).expect("the server answers");
+        assert!(load.frame_bytes().all(|bytes| bytes < 32 << 10));
+        let report = load.run(&target, 5, DURATION).expect("the load runs");
+        assert!(report.messages >= min_messages, "{report}");
+        let error = prepare(256).expect_err("small messages are not compressed");
+        assert!(error.to_string().starts_with("expected a compressed message"), "{error}");
+    }
 }
 
 #[test]

@@ -1,7 +1,11 @@
 //! JSON like that of real applications, for measuring compression. The messages differ from each other: a processor
 //! learns the branches of a repeated message, and then compresses it much faster than a new one.
 
+use std::io;
+
 use fastrand::Rng;
+
+use super::prose;
 
 /// Common words of a team's chat, the most frequent first.
 const WORDS: &str = "the I to a it you is that and in we for of on this have be can just not do with so but if was are \
@@ -39,13 +43,15 @@ const SYMBOLS: [(&str, u32); 5] =
 pub enum Document {
     /// The trades of an exchange: equal keys, and numbers that change a little.
     Trades,
-    /// The messages of a chat: random ids, names, and sentences that are not all ASCII.
+    /// The messages of a chat: random ids, names, and common words, which are not all ASCII.
     Chat,
+    /// The same messages, each with a few consecutive sentences of the manual.
+    Prose,
 }
 
 impl Document {
     /// All kinds.
-    pub const ALL: [Self; 2] = [Self::Trades, Self::Chat];
+    pub const ALL: [Self; 3] = [Self::Trades, Self::Chat, Self::Prose];
     /// The sizes that are measured, in bytes. ws compresses no message below 1 KiB.
     pub const SIZES: [usize; 4] = [1 << 10, 4 << 10, 16 << 10, 64 << 10];
 
@@ -54,14 +60,16 @@ impl Document {
         match self {
             Self::Trades => "trades",
             Self::Chat => "chat",
+            Self::Prose => "prose",
         }
     }
 
     /// Different documents of `size` bytes each, 2 MiB in all. They are the same in each run. Each is a list that is
     /// cut off at that size.
-    pub fn samples(self, size: usize) -> Vec<String> {
+    pub fn samples(self, size: usize) -> io::Result<Vec<String>> {
         let mut random = Rng::with_seed(size as u64);
         let words = Vec::from_iter(WORDS.split_whitespace());
+        let sentences = if self == Self::Prose { prose::sentences()? } else { Vec::new() };
         let mut sample = || {
             let mut id = random.u64(100_000_000..900_000_000);
             let mut millis = random.u64(1_790_000_000_000..1_800_000_000_000);
@@ -70,7 +78,8 @@ impl Document {
                 id += 1;
                 text += &match self {
                     Self::Trades => trade(&mut random, id, &mut millis),
-                    Self::Chat => chat_message(&mut random, &words, &mut millis),
+                    Self::Chat => chat_message(&mut random, &mut millis, |random| common_words(random, &words)),
+                    Self::Prose => chat_message(&mut random, &mut millis, |random| passage(random, &sentences)),
                 };
             }
             while text.len() > size {
@@ -79,7 +88,7 @@ impl Document {
             let padding = " ".repeat(size - text.len());
             text + &padding
         };
-        (0..(2 << 20) / size).map(|_| sample()).collect()
+        Ok((0..(2 << 20) / size).map(|_| sample()).collect())
     }
 }
 
@@ -94,18 +103,28 @@ fn trade(random: &mut Rng, id: u64, millis: &mut u64) -> String {
     )
 }
 
-fn chat_message(random: &mut Rng, words: &[&str], millis: &mut u64) -> String {
+fn chat_message(random: &mut Rng, millis: &mut u64, body: impl FnOnce(&mut Rng) -> String) -> String {
     *millis += random.u64(..90_000);
     let id = random.u64(..);
     let user = skewed(random, NAMES.len());
     let name = NAMES[user];
-    let word_count = 3 + skewed(random, 60);
-    let body = Vec::from_iter((0..word_count).map(|_| words[skewed(random, words.len())])).join(" ");
+    let body = serde_json::Value::from(body(random));
     let likes = skewed(random, 4);
     format!(
-        r#"{{"id":"{id:016x}","user":{{"id":{},"name":"{name}"}},"body":"{body}","likes":{likes},"sent_at":{millis}}},"#,
+        r#"{{"id":"{id:016x}","user":{{"id":{},"name":"{name}"}},"body":{body},"likes":{likes},"sent_at":{millis}}},"#,
         1000 + 37 * user
     )
+}
+
+fn common_words(random: &mut Rng, words: &[&str]) -> String {
+    let word_count = 3 + skewed(random, 60);
+    Vec::from_iter((0..word_count).map(|_| words[skewed(random, words.len())])).join(" ")
+}
+
+/// One to six consecutive sentences.
+fn passage(random: &mut Rng, sentences: &[String]) -> String {
+    let count = 1 + skewed(random, 6);
+    sentences[random.usize(..sentences.len() - count)..][..count].concat()
 }
 
 /// A number below `count`. Small ones are frequent, as the first words of a language are (Zipf's law).
@@ -136,7 +155,7 @@ mod tests {
         let mut pool = DeflatePool::new(DeflateConfig::DEFAULT);
         for document in Document::ALL {
             for size in Document::SIZES {
-                for text in document.samples(size) {
+                for text in document.samples(size).unwrap() {
                     let mut frame = Vec::new();
                     assert!(pool.encode_server_frame(MessageKind::Text, text.as_bytes(), 15, &mut frame));
                     let ours = frame.len() - FRAME_HEADER_BYTES;

@@ -3,7 +3,7 @@
 //! each measurement.
 
 pub mod channels;
-pub mod compressed_echo;
+pub mod compression;
 pub mod documents;
 pub mod echo;
 pub mod fanout;
@@ -30,3 +30,4 @@ pub(crate) mod growth;
 mod http2;
 mod link;
 pub(crate) mod phoenix;
+mod prose;

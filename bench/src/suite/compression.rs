@@ -1,4 +1,5 @@
-//! An echo of JSON with permessage-deflate, beside Bun and ws: each server inflates a message, and compresses it again.
+//! JSON with permessage-deflate, beside Bun and ws. For an echo, a server inflates a message and compresses it again.
+//! For a broadcast, it compresses a message for all clients.
 
 use std::io::{self, Error};
 
@@ -7,10 +8,13 @@ use super::programs::{self, Kind, Program};
 use super::raw::bytes;
 use super::server::{Placement, Server};
 use super::{Peers, Suite};
-use crate::load::compressed_echo::CompressedEchoLoad;
+use crate::load::compression::{CompressionLoad, Route};
 use crate::load::documents::Document;
+use crate::load::target::Target;
 
 const CONNECTIONS: usize = 20;
+const ROUTES: [(Route, &str, &[Document]); 2] =
+    [(Route::Echo, "echo", &Document::ALL), (Route::Broadcast, "broadcast", &[Document::Prose])];
 const BUN_ECHO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/bun/echo.js");
 const WS_ECHO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/socket-io/ws-echo.js");
 
@@ -25,26 +29,30 @@ pub(super) fn run(suite: &Suite, placement: Placement) -> io::Result<()> {
     }
     let servers = programs.iter().map(|program| Server::start(program, placement)).collect::<io::Result<Vec<_>>>()?;
     let results = Results::begin("compression", suite.format);
-    let mut cells = Vec::new();
-    for document in Document::ALL {
-        for size in Document::SIZES {
-            let name = format!("{}, {}", document.name(), bytes(size));
-            if suite.selects(&name) {
-                let cell = measure(suite, &programs, &servers, document, size)?;
-                results.push(&name, "µs", &cell.costs);
-                results.push(&format!("{name}: the echo's frame"), "bytes", &cell.frames);
-                cells.push(cell.costs);
+    // Each route has its own mean, so that a large lead in one cannot hide a loss in the other.
+    for (route, route_name, documents) in ROUTES {
+        let mut cells = Vec::new();
+        for &document in documents {
+            for size in Document::SIZES {
+                let name = format!("{route_name}, {}, {}", document.name(), bytes(size));
+                if suite.selects(&name) {
+                    let prepare = |target: &Target| CompressionLoad::prepare(target, route, document, size);
+                    let cell = measure(suite, &programs, &servers, prepare)?;
+                    results.push(&name, "µs", &cell.costs);
+                    results.push(&format!("{name}: frame"), "bytes", &cell.frames);
+                    cells.push(cell.costs);
+                }
             }
         }
+        results.push(&format!("{route_name}, geometric mean"), "µs", &geometric_means(&programs, &cells));
     }
-    results.push("geometric mean", "µs", &geometric_means(&programs, &cells));
     Ok(())
 }
 
 /// The CPU time and the frame size of each server, for one kind and size of message.
 struct Cell {
     costs: Vec<Series>,
-    /// The mean size of an echo.
+    /// The mean size of the server's frames.
     frames: Vec<Series>,
 }
 
@@ -52,17 +60,15 @@ fn measure(
     suite: &Suite,
     programs: &[Program],
     servers: &[Server],
-    document: Document,
-    size: usize,
+    prepare: impl Fn(&Target) -> io::Result<CompressionLoad>,
 ) -> io::Result<Cell> {
     let named = |index: usize, error: Error| Error::other(format!("{}: {error}", programs[index].name));
     let mut costs = Vec::from_iter(programs.iter().map(Series::new));
     let mut frames = costs.clone();
     let mut loads = Vec::new();
     for (index, server) in servers.iter().enumerate() {
-        let prepared = server.measure(|target| CompressedEchoLoad::prepare(target, "/deflate", document, size));
-        let load = prepared.map_err(|error| named(index, error))?;
-        frames[index].rounds.push(load.echo_bytes().sum::<usize>() as f64 / load.echo_bytes().len() as f64);
+        let load = server.measure(&prepare).map_err(|error| named(index, error))?;
+        frames[index].rounds.push(load.frame_bytes().sum::<usize>() as f64 / load.frame_bytes().len() as f64);
         loads.push(load);
     }
     for _ in 0..suite.rounds {
