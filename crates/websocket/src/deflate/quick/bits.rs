@@ -4,6 +4,8 @@ use alloc::vec::Vec;
 
 /// The writer always stores this many bytes, however many are complete, because that needs no branch.
 const STORE_BYTES: usize = size_of::<u64>();
+/// The most bits that fit into one store, after the seven that may be pending.
+const MAX_PIECE_BITS: u32 = 56;
 
 /// Some bits of the output. The lowest comes first.
 #[derive(Clone, Copy, Debug, Default)]
@@ -44,15 +46,21 @@ impl<'a> BitWriter<'a> {
 
     /// Appends `pieces` of at most 56 bits each, for which there must be space.
     pub(super) fn write(&mut self, pieces: impl IntoIterator<Item = Bits>) {
+        self.write_pairs(pieces.into_iter().map(|piece| [piece, Bits::default()]));
+    }
+
+    /// The same for pairs of pieces. Most pairs are short enough for one store.
+    pub(super) fn write_pairs(&mut self, pairs: impl Iterator<Item = [Bits; 2]>) {
         let mut space = &mut self.output[self.complete..];
         let space_before = space.len();
         let mut pending = self.pending;
-        for piece in pieces {
-            let Bits { value, count } = pending.then(piece);
-            space[..STORE_BYTES].copy_from_slice(&value.to_le_bytes());
-            let bytes = count / 8 % 8;
-            space = &mut space[bytes as usize..];
-            pending = Bits { value: value >> (8 * bytes), count: count % 8 };
+        for [first, second] in pairs {
+            if first.count + second.count <= MAX_PIECE_BITS {
+                pending = store(pending.then(first.then(second)), &mut space);
+            } else {
+                pending = store(pending.then(first), &mut space);
+                pending = store(pending.then(second), &mut space);
+            }
         }
         self.complete += space_before - space.len();
         self.pending = pending;
@@ -68,4 +76,13 @@ impl<'a> BitWriter<'a> {
         self.output.extend_from_slice(bytes);
         self.complete = self.output.len();
     }
+}
+
+/// Writes fewer than 64 bits, and advances `space` past the complete bytes. Returns the bits of the incomplete one.
+#[inline(always)]
+fn store(Bits { value, count }: Bits, space: &mut &mut [u8]) -> Bits {
+    space[..STORE_BYTES].copy_from_slice(&value.to_le_bytes());
+    let bytes = count / 8 % 8;
+    *space = &mut core::mem::take(space)[bytes as usize..];
+    Bits { value: value >> (8 * bytes), count: count % 8 }
 }

@@ -29,8 +29,9 @@ pub(super) fn write_tokens(tokens: &[Token], codes: &[Code], writer: &mut BitWri
         Bits::new(u32::from(code.reversed) | token.extra() << code.length, code.total_bits)
     };
     // A token has at most 15 + 13 bits, so two fit into one piece.
-    let (pairs, rest) = tokens.as_chunks();
-    writer.write(pairs.iter().map(|&[first, second]| bits(first).then(bits(second))));
+    let pair = |first, second| bits(first).then(bits(second));
+    let (batches, rest) = tokens.as_chunks();
+    writer.write_pairs(batches.iter().map(|&[a, b, c, d]| [pair(a, b), pair(c, d)]));
     writer.write(rest.iter().copied().map(bits));
 }
 

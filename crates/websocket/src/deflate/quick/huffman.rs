@@ -5,6 +5,9 @@ use super::code::Code;
 /// The longest code of any alphabet, in bits (§3.2.7).
 pub(super) const MAX_CODE_BITS: u8 = 15;
 
+/// How many codes have each length.
+type LengthCounts = [u16; MAX_CODE_BITS as usize + 1];
+
 /// A symbol that has a code.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Leaf {
@@ -19,12 +22,13 @@ pub(super) struct Leaf {
 pub(super) struct Tree<const N: usize> {
     leaves: [Leaf; N],
     leaf_count: usize,
+    length_counts: LengthCounts,
 }
 
 impl<const N: usize> Tree<N> {
     /// The tree for symbols that occur `counts` times, fewer than 2^16 in all. No code exceeds `max_bits`.
     pub(super) fn new(counts: &[u32], max_bits: u8) -> Self {
-        let mut tree = Self { leaves: [Leaf::default(); N], leaf_count: 0 };
+        let mut tree = Self { leaves: [Leaf::default(); N], leaf_count: 0, length_counts: [0; _] };
         tree.list_symbols(counts);
         if tree.leaf_count < 2 {
             tree.complete();
@@ -45,13 +49,9 @@ impl<const N: usize> Tree<N> {
 
     /// Sets the code of each leaf's symbol, by the three steps of §3.2.2.
     pub(super) fn assign_codes(&self, extra_bits: &[u8], codes: &mut [Code]) {
-        let mut length_counts = [0_u32; MAX_CODE_BITS as usize + 1];
-        for leaf in self.leaves() {
-            length_counts[usize::from(leaf.length)] += 1;
-        }
         let mut next_values = [0_u32; MAX_CODE_BITS as usize + 1];
         for length in 1..usize::from(MAX_CODE_BITS) {
-            next_values[length + 1] = (next_values[length] + length_counts[length]) << 1;
+            next_values[length + 1] = (next_values[length] + u32::from(self.length_counts[length])) << 1;
         }
         for leaf in self.leaves() {
             let symbol = usize::from(leaf.symbol);
@@ -95,68 +95,85 @@ impl<const N: usize> Tree<N> {
         // A key has a leaf's weight in the high half and its index in the low half, so that sorting is quick.
         let mut keys = [0; N];
         let keys = &mut keys[..self.leaf_count];
-        for (index, (key, leaf)) in keys.iter_mut().zip(self.leaves()).enumerate() {
-            *key = u32::from(leaf.count) << 16 | index as u32;
-        }
-        keys.sort_unstable();
+        sort_by_count(self.leaves(), keys);
 
         let mut weights = [0; N];
         let weights = &mut weights[..self.leaf_count];
         for (weight, key) in weights.iter_mut().zip(&*keys) {
             *weight = (key >> 16) as u16;
         }
-        let mut depths = leaf_depths::<N>(weights);
-        // The lightest leaf is the deepest. Halving the weights makes the tree flatter, until all of them are 1.
-        while depths[0] > max_bits {
+        self.length_counts = loop {
+            if let Some(length_counts) = count_lengths::<N>(weights, max_bits) {
+                break length_counts;
+            }
+            // Halving the weights makes the tree flatter, until all of them are 1.
             for weight in &mut *weights {
                 *weight = weight.div_ceil(2);
             }
-            depths = leaf_depths::<N>(weights);
-        }
-        for (&key, depth) in keys.iter().zip(depths) {
-            self.leaves[usize::from(key as u16)].length = depth;
+        };
+        let mut heaviest_first = keys.iter().rev();
+        for (length, &count) in (0..).zip(&self.length_counts) {
+            for &key in heaviest_first.by_ref().take(count.into()) {
+                self.leaves[usize::from(key as u16)].length = length;
+            }
         }
     }
 }
 
-/// The depth of each leaf in a Huffman tree, for 2 to `N` ascending `weights`.
+/// Fills `keys` with the ascending keys of `leaves`. Most symbols of a small message are rare, so a counting sort places
+/// them. Only the frequent ones, which share the last bucket, need comparisons.
+fn sort_by_count(leaves: &[Leaf], keys: &mut [u32]) {
+    const LAST: usize = 63;
+    let bucket = |leaf: &Leaf| usize::from(leaf.count).min(LAST);
+    let mut places = [0_u16; LAST + 1];
+    for leaf in leaves {
+        places[bucket(leaf)] += 1;
+    }
+    let mut start = 0;
+    for place in &mut places {
+        start += core::mem::replace(place, start);
+    }
+    let frequent = usize::from(places[LAST]);
+    for (index, leaf) in leaves.iter().enumerate() {
+        let place = &mut places[bucket(leaf)];
+        keys[usize::from(*place)] = u32::from(leaf.count) << 16 | index as u32;
+        *place += 1;
+    }
+    keys[frequent..].sort_unstable();
+}
+
+/// How many leaves have each depth in a Huffman tree, for 2 to `N` ascending `weights`. `None` if one is deeper than
+/// `max_bits`.
 ///
 /// Each new node joins the two lightest leaves or nodes that have no parent yet. The nodes are created in ascending
-/// order, too, so the lightest is always the next leaf or the next node.
-fn leaf_depths<const N: usize>(weights: &[u16]) -> [u8; N] {
+/// order, too, so those two are among the next two leaves and the next two nodes.
+fn count_lengths<const N: usize>(weights: &[u16], max_bits: u8) -> Option<LengthCounts> {
     const NONE_LEFT: u16 = u16::MAX;
+    let next_two = |weights: &[u16], at: usize| [at, at + 1].map(|at| weights.get(at).copied().unwrap_or(NONE_LEFT));
     let root = weights.len() - 2;
     let mut node_weights = [NONE_LEFT; N];
-    let mut node_parents = [0; N];
-    let mut leaf_parents = [0; N];
-    let mut leaf = 0;
-    let mut node = 0;
-    for parent in 0..=root {
-        let mut sum = 0;
-        for _ in 0..2 {
-            let leaf_weight = weights.get(leaf).copied().unwrap_or(NONE_LEFT);
-            let takes_node = node_weights[node] < leaf_weight;
-            sum += node_weights[node].min(leaf_weight);
-            // Both get this parent, which saves a branch. The one that is not taken gets its own later.
-            node_parents[node] = parent as u16;
-            if let Some(leaf_parent) = leaf_parents.get_mut(leaf) {
-                *leaf_parent = parent as u16;
-            }
-            node += usize::from(takes_node);
-            leaf += usize::from(!takes_node);
-        }
-        node_weights[parent] = sum;
+    // For each node, how many leaves are children of earlier nodes. The other children of these are nodes.
+    let mut leaves_before = [0; N];
+    let mut taken = 0;
+    for node in 0..=root {
+        leaves_before[node] = taken as u16;
+        let [first_leaf, second_leaf] = next_two(weights, taken);
+        let [first_node, second_node] = next_two(&node_weights, 2 * node - taken);
+        node_weights[node] = first_leaf.min(second_node) + second_leaf.min(first_node);
+        taken += usize::from(first_leaf <= second_node) + usize::from(second_leaf <= first_node);
     }
 
-    let mut node_depths = [0; N];
-    for node in (0..root).rev() {
-        node_depths[node] = node_depths[usize::from(node_parents[node])] + 1;
+    // The nodes of one depth are consecutive, and so are their children.
+    let mut length_counts = [0; _];
+    let mut first_node = root;
+    let mut leaves_left = weights.len() as u16;
+    for count in &mut length_counts[1..=max_bits.into()] {
+        let deeper = leaves_before[first_node];
+        *count = leaves_left - deeper;
+        leaves_left = deeper;
+        first_node = 2 * first_node - usize::from(deeper);
     }
-    let mut depths = [0; N];
-    for (depth, &parent) in depths.iter_mut().zip(&leaf_parents[..weights.len()]) {
-        *depth = node_depths[usize::from(parent)] + 1;
-    }
-    depths
+    (leaves_left == 0).then_some(length_counts)
 }
 
 #[cfg(test)]

@@ -16,9 +16,8 @@ use crate::message::MessageKind;
 pub(super) struct Matcher {
     positions: Positions,
     tokens: TokenBuffer,
-    /// The shortest match in the current message, and its longest distance, in bytes.
+    /// The shortest match in the current message, in bytes.
     min_length: usize,
-    max_distance: usize,
 }
 
 /// The bytes in `range` equal those `distance` bytes before them.
@@ -29,19 +28,18 @@ struct Match {
 
 impl Matcher {
     pub(super) fn new() -> Self {
-        Self { positions: Positions::new(), tokens: TokenBuffer::new(), min_length: 0, max_distance: 0 }
+        Self { positions: Positions::new(), tokens: TokenBuffer::new(), min_length: 0 }
     }
 
     /// Call this before the first block of a message.
-    pub(super) fn begin(&mut self, message_bytes: usize, kind: MessageKind, window_bytes: usize) {
+    pub(super) fn begin(&mut self, message_bytes: usize, kind: MessageKind, window_bytes: u32) {
         self.min_length = match kind {
             // Shorter matches save little in text, and would hide longer ones.
             MessageKind::Text => 6,
             // Many numbers have four bytes.
             MessageKind::Binary => 4,
         };
-        self.max_distance = window_bytes;
-        self.positions.clear(message_bytes, self.min_length);
+        self.positions.clear(message_bytes, self.min_length, window_bytes);
     }
 
     /// Returns the tokens of the block that begins at `start`, and where it ends. A message's first block begins at 0,
@@ -75,18 +73,22 @@ impl Matcher {
         loop {
             let (at, distance) = self.positions.search(message, candidates.clone())?;
             candidates.start = at + 1;
-            if !(1..=self.max_distance.min(at)).contains(&distance) {
+            if !(1..=at).contains(&distance) {
                 continue;
             }
             let after = common_prefix(&message[at - distance..], &message[at..]);
             if after < self.min_length {
                 continue;
             }
-            // Remembering each position of the match would cost more time than it saves bytes.
             let end = at + after;
-            self.positions.insert(at + 1, &message[at + 1..]);
-            self.positions.insert(end - 1, &message[end - 1..]);
             let before = common_suffix(&message[..at - distance], &message[..at], MAX_LENGTH - after);
+            // Remembering each position of the match would cost more time than it saves bytes.
+            let hashes = [at + 1, end - 1].map(|at| (at, self.positions.hash(&message[at..])));
+            for (at, hash) in hashes {
+                if let Some(hash) = hash {
+                    self.positions.insert(at, hash);
+                }
+            }
             return Some(Match { range: at - before..end, distance });
         }
     }

@@ -101,11 +101,10 @@ impl Token {
 /// How often each of `N` symbols occurs in `tokens`.
 pub(super) fn counts<const N: usize>(tokens: &[Token]) -> [u32; N] {
     let mut counts = [0; N];
-    // Unrolling the loop makes it faster.
-    let (groups, rest) = tokens.as_chunks::<4>();
-    for group in groups {
-        for token in group {
-            counts[token.symbol()] += 1;
+    let (batches, rest) = tokens.as_chunks::<8>();
+    for batch in batches {
+        for symbol in batch.map(Token::symbol) {
+            counts[symbol] += 1;
         }
     }
     for token in rest {
