@@ -5,7 +5,7 @@
 use alloc::vec::Vec;
 
 use super::budget::DeflateGrant;
-use super::codec::Deflater;
+use super::deflater::Deflater;
 
 /// The compression state of one connection. It exists only with context takeover.
 #[derive(Debug, Default)]

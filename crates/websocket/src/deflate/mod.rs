@@ -42,9 +42,10 @@
 //! [`Connection::send_text_with`]: crate::Connection::send_text_with
 
 mod budget;
-mod codec;
 mod config;
 mod contexts;
+mod deflater;
+mod inflater;
 mod negotiate;
 mod pool;
 mod quick;

@@ -7,7 +7,7 @@ use core::fmt;
 use core::num::NonZeroU8;
 
 use super::DeflateConfig;
-use super::codec::deflater_bytes;
+use super::deflater::deflater_bytes;
 use crate::connection::Role;
 use crate::handshake::{Extension, ResponseError};
 

@@ -5,7 +5,8 @@
 use alloc::vec::Vec;
 
 use super::DeflateConfig;
-use super::codec::{Deflater, InflateError, Inflater};
+use super::deflater::Deflater;
+use super::inflater::{InflateError, Inflater};
 use super::quick::QuickDeflater;
 use crate::connection::Role;
 use crate::encoder::encode_frame;
@@ -24,7 +25,7 @@ const WINDOWS: usize = (DeflateConfig::MAX_WINDOW_BITS - DeflateConfig::MIN_WIND
 /// [`DeflateConfig`].
 ///
 /// A new pool has no memory. Later its size does not depend on the number of connections: 96 KiB for the
-/// compressor, 50 KiB for the decompressor and 64 KiB for a buffer. Above level 3, the compressor instead takes 270 to
+/// compressor, 94 KiB for the decompressor and 64 KiB for a buffer. Above level 3, the compressor instead takes 270 to
 /// 400 KiB for each window size in use. [`release`](Self::release) frees all of it.
 #[derive(Debug, Default)]
 pub struct DeflatePool {
@@ -155,7 +156,9 @@ impl DeflatePool {
         self.inflated_messages += 1;
         let ratio_bytes = self.config.ratio_limit(message.len());
         let inflater = self.inflater.get_or_insert_with(Inflater::new);
-        inflater.inflate(history, message, max_message_bytes.min(ratio_bytes)).map_err(|error| match error {
+        let max_bytes = max_message_bytes.min(ratio_bytes);
+        let inflated = inflater.begin(history).and_then(|()| inflater.inflate(message, true, max_bytes));
+        inflated.map_err(|error| match error {
             InflateError::Invalid => ProtocolError::InvalidDeflate,
             InflateError::TooBig if max_message_bytes <= ratio_bytes => {
                 ProtocolError::MessageTooBig { limit: max_message_bytes }
