@@ -1,6 +1,7 @@
 //! Messages that are encoded once for many connections. So a frame here must not depend on the state of one connection,
 //! such as its compression context.
 
+use std::cell::Cell;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -42,6 +43,15 @@ const MAX_HEADER_BYTES: usize = 10;
 /// The initial capacity for a message whose length is not known in advance.
 const INITIAL_FRAME_BYTES: usize = 128;
 
+/// The largest [`SMALL_FRAME`] that a thread keeps, in bytes.
+const MAX_SMALL_FRAME_BYTES: usize = 1 << 10;
+
+thread_local! {
+    /// The buffer for a frame whose length is not known in advance. Copying a small frame out of it is quicker than
+    /// shrinking an allocation.
+    static SMALL_FRAME: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
+
 impl EncodedMessage {
     /// The memory of the message, divided by the number of its clones.
     pub(crate) fn share_bytes(&self) -> usize {
@@ -69,20 +79,28 @@ impl EncodedMessage {
         Self::from_frame(frame, payload.len())
     }
 
-    /// Encodes the payload that `write` appends to a buffer, without a copy. `write` must not change what the buffer
+    /// Encodes the payload that `write` appends to a buffer. `write` must not change what the buffer
     /// already contains, and text must be UTF-8.
     ///
     /// # Errors
     /// The error of `write`.
     pub fn try_with<E>(kind: MessageKind, write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>) -> Result<Self, E> {
-        let mut frame = Vec::with_capacity(INITIAL_FRAME_BYTES);
+        let mut frame = SMALL_FRAME.try_with(Cell::take).unwrap_or_default();
+        frame.clear();
+        frame.reserve(INITIAL_FRAME_BYTES);
         let mut written = Ok(0);
         encode_server_frame_with(kind.into(), &mut frame, |output| {
             let start = output.len();
             written = write(output).map(|()| output.len() - start);
         });
-        // The frame may be queued for a long time, so free its spare capacity.
-        frame.shrink_to_fit();
+        // The frame may be queued for a long time, so it gets no spare capacity.
+        if frame.capacity() <= MAX_SMALL_FRAME_BYTES {
+            let copy = frame.clone();
+            let _ = SMALL_FRAME.try_with(|kept| kept.set(frame));
+            frame = copy;
+        } else {
+            frame.shrink_to_fit();
+        }
         Ok(Self::from_frame(frame, written?))
     }
 

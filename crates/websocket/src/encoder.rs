@@ -33,7 +33,7 @@ pub fn encode_server_header(opcode: Opcode, payload_bytes: usize, output: &mut V
 /// ```
 #[inline]
 pub fn encode_server_frame(opcode: Opcode, payload: &[u8], output: &mut Vec<u8>) {
-    encode_frame(Role::Server, header::FIN, opcode, payload, output);
+    encode_unmasked(header::FIN, opcode, payload, output);
 }
 
 /// Appends a frame as a server sends it, with the payload that `write` appends to the output. This saves the copy from
@@ -66,11 +66,7 @@ pub fn encode_server_frame_with(opcode: Opcode, output: &mut Vec<u8>, write: imp
 #[inline]
 pub(crate) fn encode_frame(role: Role, bits: u8, opcode: Opcode, payload: &[u8], output: &mut Vec<u8>) {
     match role {
-        Role::Server => {
-            output.reserve(header::MAX_SERVER_BYTES + payload.len());
-            header::encode(bits, opcode, payload.len(), None, output);
-            append(payload, output);
-        }
+        Role::Server => encode_unmasked(bits, opcode, payload, output),
         Role::Client { mask_key } => {
             let key = mask_key();
             header::encode(bits, opcode, payload.len(), Some(key), output);
@@ -79,6 +75,13 @@ pub(crate) fn encode_frame(role: Role, bits: u8, opcode: Opcode, payload: &[u8],
             Mask::new(key).apply(&mut output[start..]);
         }
     }
+}
+
+#[inline]
+fn encode_unmasked(bits: u8, opcode: Opcode, payload: &[u8], output: &mut Vec<u8>) {
+    output.reserve(header::MAX_SERVER_BYTES + payload.len());
+    header::encode(bits, opcode, payload.len(), None, output);
+    append(payload, output);
 }
 
 /// Appends `payload`. A payload of 8 to 128 bytes is copied as two blocks of fixed size that overlap, its first and its

@@ -175,7 +175,7 @@ fn decode_length(field: u8, input: &[u8]) -> Result<Option<(u64, usize)>, Protoc
 }
 
 /// Appends a header with the shortest form of the length; `bits` are [`FIN`] and [`RSV1`] (§5.2).
-#[inline]
+#[inline(always)]
 pub(crate) fn encode(bits: u8, opcode: Opcode, payload_bytes: usize, key: Option<[u8; 4]>, output: &mut Vec<u8>) {
     let first = bits | opcode as u8;
     let masked = if key.is_some() { MASKED } else { 0 };

@@ -36,7 +36,7 @@ impl ConnectionMut<'_> {
 
     /// Adds the bytes of the turn's shared write buffer from `start` on to the output, as `messages` messages. Control
     /// frames do not count as messages.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn take_corked(&mut self, start: usize, messages: u32) {
         let end = self.turn.cork.len();
         if end > start {

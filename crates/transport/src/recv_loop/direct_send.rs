@@ -246,7 +246,12 @@ fn wait_if_behind(connection: &mut ConnectionMut<'_>) -> Option<SendOutcome> {
     if !connection.is_streaming && connection.has_space() {
         return None;
     }
+    Some(wait_for_space(connection))
+}
+
+#[cold]
+fn wait_for_space(connection: &mut ConnectionMut<'_>) -> SendOutcome {
     let (notifier, space) = oneshot::channel();
     connection.tell_when_written(notifier, Ok(()));
-    Some(space)
+    space
 }

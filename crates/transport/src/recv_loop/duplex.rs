@@ -29,6 +29,7 @@ use crate::send_error::SendError;
 impl Stream for WebSocket {
     type Item = OwnedMessage;
 
+    #[inline]
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<OwnedMessage>> {
         loop {
             match ready!(self.poll_recv_any(cx)) {

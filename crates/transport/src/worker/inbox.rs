@@ -399,6 +399,12 @@ impl Turn {
         if !self.inbox.taken.is_empty() || waiting > COMMANDS_PER_TURN {
             return false;
         }
+        waiting == 0 || self.apply_waiting_commands(waiting)
+    }
+
+    // Most sends find no command, and should not pay for the registers that this loop needs.
+    #[inline(never)]
+    fn apply_waiting_commands(&mut self, waiting: usize) -> bool {
         for _ in 0..waiting {
             let Ok((command, bytes)) = self.inbox.receiver.try_recv() else { return false };
             self.inbox.state.waiting.fetch_sub(1, Ordering::Relaxed);
