@@ -27,6 +27,8 @@ mod rfc7692_7_negotiation;
 #[cfg(feature = "deflate")]
 mod rfc7692_8_memory;
 #[cfg(feature = "deflate")]
+mod rfc7692_inflater;
+#[cfg(feature = "deflate")]
 mod rfc7692_properties;
 mod rfc8441_extended_connect;
 mod security;
