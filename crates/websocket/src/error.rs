@@ -62,7 +62,7 @@ pub enum ProtocolError {
     /// A compressed message is not a complete DEFLATE stream.
     #[error("a compressed message does not inflate (RFC 7692 §7.2.2)")]
     InvalidDeflate,
-    /// A compressed message inflates by a larger factor than `DeflateConfig::max_ratio`.
+    /// A compressed message inflates by a larger factor than `DeflateConfig::with_max_ratio` allows.
     #[error("a compressed message is more than {limit} times as large as it came")]
     RatioTooHigh {
         /// The limit: inflated size divided by compressed size.

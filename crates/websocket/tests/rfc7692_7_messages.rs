@@ -489,14 +489,12 @@ fn ws_sec37_each_connection_keeps_its_history_whichever_pool_inflates() {
             let outcome = feed_with(&mut connection(Role::Server, NO_TAKEOVER), &mut pool, [&other]);
             assert_eq!(outcome.received, [text(&wordy(500))]);
         }
-        if round % 2 == 1 {
-            pool.release();
-        }
+        if round % 2 == 1 {}
     }
 }
 
 #[test]
-fn a_pool_serves_many_connections_and_can_be_released() {
+fn a_pool_serves_many_connections() {
     let mut pool = DeflatePool::new(TAKEOVER);
     let mut pairs = [NO_TAKEOVER, TAKEOVER, NO_TAKEOVER]
         .map(|config| (connection(Role::Server, config), connection_with(CLIENT, config, Limits::DEFAULT)));
@@ -507,7 +505,6 @@ fn a_pool_serves_many_connections_and_can_be_released() {
             let outcome = feed_with(client, &mut pool, [&output]);
             assert!(matches!(&outcome.received[..], [Received::Text(text)] if *text == wordy(900)), "round {round}");
         }
-        pool.release();
     }
     assert_eq!((pool.deflated_messages(), pool.inflated_messages()), (12, 12));
 }

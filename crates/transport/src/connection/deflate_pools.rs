@@ -48,7 +48,7 @@ mod tests {
         let second = pools.find(DeflateConfig::DEFAULT.with_level(1));
         assert_ne!(first, second);
         assert_eq!(pools.find(DeflateConfig::DEFAULT), first);
-        assert_eq!(pools.get(second).config().level(), 1);
+        assert_eq!(*pools.get(second).config(), DeflateConfig::DEFAULT.with_level(1));
         for bytes in 0..300 {
             pools.find(DeflateConfig::DEFAULT.with_min_bytes(bytes));
         }

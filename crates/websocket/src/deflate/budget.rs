@@ -12,17 +12,6 @@ use crate::connection::Role;
 ///
 /// A connection reserves the maximum memory of its compression state, from the handshake until it is closed, has failed
 /// or is dropped.
-///
-/// ```
-/// use std::sync::Arc;
-/// use wingbeat_websocket::deflate::DeflateBudget;
-///
-/// let budget = Arc::new(DeflateBudget::new(1000));
-/// let grant = budget.take(600).expect("600 bytes are free");
-/// assert!(budget.take(600).is_none());
-/// drop(grant);
-/// assert_eq!(budget.free_bytes(), 1000);
-/// ```
 #[derive(Debug)]
 pub struct DeflateBudget {
     free_bytes: AtomicUsize,
@@ -40,7 +29,7 @@ impl DeflateBudget {
     }
 
     /// Reserves `bytes` until the grant is dropped. `None` if fewer are free.
-    pub fn take(self: &Arc<Self>, bytes: usize) -> Option<DeflateGrant> {
+    fn take(self: &Arc<Self>, bytes: usize) -> Option<DeflateGrant> {
         let left = |free: usize| free.checked_sub(bytes);
         self.free_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, left).ok()?;
         Some(DeflateGrant { budget: Arc::clone(self), bytes })
@@ -65,13 +54,6 @@ impl DeflateBudget {
 pub struct DeflateGrant {
     budget: Arc<DeflateBudget>,
     bytes: usize,
-}
-
-impl DeflateGrant {
-    /// The number of reserved bytes.
-    pub const fn bytes(&self) -> usize {
-        self.bytes
-    }
 }
 
 impl Drop for DeflateGrant {

@@ -16,8 +16,6 @@
 /// use wingbeat_websocket::deflate::DeflateConfig;
 ///
 /// let config = DeflateConfig::DEFAULT.with_min_bytes(1024).with_level(6);
-/// assert_eq!((config.min_bytes(), config.max_ratio()), (1024, 100));
-/// assert_eq!(config.with_max_ratio(20).ratio_floor_bytes(), 1 << 20);
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DeflateConfig {
@@ -97,7 +95,7 @@ impl DeflateConfig {
     }
 
     /// Limits how many times a message may expand when it is inflated. Default: 100. Beyond it, the connection ends
-    /// with close code 1009. Messages up to [`ratio_floor_bytes`](Self::ratio_floor_bytes) are exempt. A value of 1,033
+    /// with close code 1009. Messages up to a [certain size](Self::with_ratio_floor_bytes) are exempt. A value of 1,033
     /// or more is no limit: deflate cannot expand data further.
     #[must_use]
     pub const fn with_max_ratio(self, max_ratio: u32) -> Self {
@@ -134,22 +132,22 @@ impl DeflateConfig {
     }
 
     /// The compression level, 1 to 9.
-    pub const fn level(&self) -> u8 {
+    pub(crate) const fn level(&self) -> u8 {
         self.level
     }
 
     /// The smallest message that [`Compression::Auto`](super::Compression::Auto) compresses, in bytes.
-    pub const fn min_bytes(&self) -> usize {
+    pub(crate) const fn min_bytes(&self) -> usize {
         self.min_bytes
     }
 
-    /// How many times a message may expand, if it inflates to more than [`ratio_floor_bytes`](Self::ratio_floor_bytes).
-    pub const fn max_ratio(&self) -> u32 {
+    /// How many times a message may expand, if it inflates to more than `ratio_floor_bytes`.
+    pub(crate) const fn max_ratio(&self) -> u32 {
         self.max_ratio
     }
 
     /// The inflated size, in bytes, up to which a message may have any ratio.
-    pub const fn ratio_floor_bytes(&self) -> usize {
+    const fn ratio_floor_bytes(&self) -> usize {
         if let Some(bytes) = self.ratio_floor_bytes { bytes } else { 32 << 20 }
     }
 

@@ -62,7 +62,7 @@ pub(crate) use stream::InflateStream;
 /// Whether to compress a message. It has no effect if permessage-deflate was not negotiated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Compression {
-    /// Compress messages of [`DeflateConfig::min_bytes`] or more, if that makes them smaller.
+    /// Compress messages that have the [minimum size](DeflateConfig::with_min_bytes), if that makes them smaller.
     #[default]
     Auto,
     /// Compress every message, even if that makes it larger.

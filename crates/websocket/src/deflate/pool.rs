@@ -26,7 +26,7 @@ const WINDOWS: usize = (DeflateConfig::MAX_WINDOW_BITS - DeflateConfig::MIN_WIND
 ///
 /// A new pool has no memory. Later its size does not depend on the number of connections: 96 KiB for the
 /// compressor, 94 KiB for the decompressor and 64 KiB for a buffer. Above level 3, the compressor instead takes 270 to
-/// 400 KiB for each window size in use. [`release`](Self::release) frees all of it.
+/// 400 KiB for each window size in use.
 #[derive(Debug, Default)]
 pub struct DeflatePool {
     config: DeflateConfig,
@@ -60,21 +60,13 @@ impl DeflatePool {
         self.inflated_messages
     }
 
-    /// Frees all memory. The next messages allocate what they need.
-    pub fn release(&mut self) {
-        self.quick_deflater = None;
-        self.deflaters = Default::default();
-        self.inflater = None;
-        self.scratch = Vec::new();
-    }
-
     /// Appends a complete, compressed message as a server sends it. It can be sent to all connections whose
     /// [`send_window_bits`] equal `window_bits`, so a broadcast is compressed once for each window size. After it was
     /// sent to a connection, call [`reset_deflater`] there.
     ///
-    /// Returns false and appends nothing if the message is smaller than [`DeflateConfig::min_bytes`], does not become
-    /// smaller, or if `window_bits` is not 9 to 15. Send it uncompressed then. The caller must ensure that text is
-    /// UTF-8.
+    /// Returns false and appends nothing if the message is below the [minimum size](DeflateConfig::with_min_bytes),
+    /// does not become smaller, or if `window_bits` is not 9 to 15. Send it uncompressed then. The caller must ensure
+    /// that text is UTF-8.
     ///
     /// [`send_window_bits`]: crate::Connection::send_window_bits
     /// [`reset_deflater`]: crate::Connection::reset_deflater

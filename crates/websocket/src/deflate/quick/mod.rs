@@ -14,6 +14,13 @@
 //! - libdeflate is as fast as this encoder, but is written in C, supports only the largest window, and ends with a
 //!   final block. RFC 7692 allows that, but several clients fail on it: Node's `WebSocket` delivers the next
 //!   message empty, and OkHttp 4 hangs.
+//! - sirocco, which inflates for this crate, also supports only the largest window. Its fastest level takes up to 1.5
+//!   times as long, for output of about the same size.
+//!
+//! # Batches
+//!
+//! The hot loops load several values before they store any. A processor that does not speculate past stores, as under
+//! the mitigation of Spectre v4, would otherwise hold each load until it knows the address of the previous store.
 //!
 //! # Bounds
 //!
