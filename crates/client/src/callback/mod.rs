@@ -138,7 +138,8 @@ pub trait Client: Send + 'static {
 /// The client runs until it ends by itself or is [closed](Handle::close), even without a handle. Use [`Handle::linked`]
 /// for a guard that stops the client when it is dropped. Cancel-safe: dropping the future stops the client.
 ///
-/// # Errors The client ended before that: it stopped, or the first attempt or its login failed. The [`End`] has the
+/// # Errors
+/// The client ended before that: it stopped, or the first attempt or its login failed. The [`End`] has the
 /// reason. To keep retrying instead, use [`spawn`].
 ///
 /// # Panics

@@ -168,7 +168,8 @@ impl Exchange {
     ///
     /// This drops the exchange, so it cancels a body that you have not finished.
     ///
-    /// # Errors The same as [`recv`](Self::recv), and [`RequestError::TooLarge`] if the body exceeds
+    /// # Errors
+    /// The same as [`recv`](Self::recv), and [`RequestError::TooLarge`] if the body exceeds
     /// [`max_body_bytes`](super::ConnectionOptions::with_max_body_bytes). It also fails if the request has already
     /// failed or was cancelled.
     pub async fn response(mut self) -> Result<Response<Bytes>, RequestError> {

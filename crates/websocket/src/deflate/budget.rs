@@ -29,7 +29,7 @@ impl DeflateBudget {
     }
 
     /// Reserves `bytes` until the grant is dropped. `None` if fewer are free.
-    fn take(self: &Arc<Self>, bytes: usize) -> Option<DeflateGrant> {
+    pub fn take(self: &Arc<Self>, bytes: usize) -> Option<DeflateGrant> {
         let left = |free: usize| free.checked_sub(bytes);
         self.free_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, left).ok()?;
         Some(DeflateGrant { budget: Arc::clone(self), bytes })
