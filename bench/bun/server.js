@@ -12,7 +12,7 @@ const { Bun } = /** @type {any} */ (globalThis)
 
 const MAX_BODY_BYTES = 1 << 20
 
-const { WINGBEAT_JWT_SECRET, WINGBEAT_API_KEY } = process.env
+const { WINGBEAT_JWT_SECRET, WINGBEAT_API_KEY, WINGBEAT_TLS_CERT, WINGBEAT_TLS_KEY } = process.env
 if (!WINGBEAT_JWT_SECRET || !WINGBEAT_API_KEY) throw new Error("expected WINGBEAT_JWT_SECRET and WINGBEAT_API_KEY")
 const authorization = Buffer.from(`Bearer ${WINGBEAT_API_KEY}`)
 
@@ -21,6 +21,7 @@ const [hostname, port] = values.listen.split(":")
 const server = Bun.serve({
   hostname,
   port: Number(port),
+  tls: WINGBEAT_TLS_CERT && { cert: Bun.file(WINGBEAT_TLS_CERT), key: Bun.file(WINGBEAT_TLS_KEY) },
   maxRequestBodySize: MAX_BODY_BYTES,
   routes: {
     "/api/broadcast": { POST: (/** @type {Request} */ request) => publish(request, false) },

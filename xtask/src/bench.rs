@@ -19,6 +19,8 @@ pub(crate) fn run(workspace: &Workspace, profile: &str, arguments: &[String]) ->
     }
     if ["notifications", "all"].contains(&name.as_str()) && !has("--no-peers") && !has("--redis") {
         install::tools(workspace, NOTIFICATION_PEERS)?;
+    } else if name == "handshakes" && !has("--no-peers") {
+        install::tools(workspace, NOTIFICATION_PEERS)?;
     } else if name == "compression" && !has("--no-peers") {
         install::tools(workspace, COMPRESSION_PEERS)?;
     }

@@ -22,9 +22,10 @@ struct Arguments {
     #[arg(long, conflicts_with = "json")]
     markdown: bool,
     /// Rounds per cell. Each round runs every server once. `notifications` and `client` have 21 by default,
-    /// `compression` has 11, and `growth` has 3.
+    /// `compression` and `handshakes` have 11, and `growth` has 3.
     #[arg(default_value_if("name", "notifications", "21"), default_value_if("name", "client", "21"))]
     #[arg(default_value_if("name", "compression", "11"), default_value_if("name", "growth", "3"))]
+    #[arg(default_value_if("name", "handshakes", "11"))]
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
     rounds: u16,
     /// Seconds of each measurement. `notifications` has 0.1 by default, and `client` and `compression` have 0.2.
@@ -46,10 +47,11 @@ struct Arguments {
     /// Path of the reference app for cells with channels, or of `overloaded` for `overload`. Default: built by cargo.
     #[arg(long)]
     app: Option<PathBuf>,
-    /// Path of the program `wingbeat` for `notifications` and `growth`. Default: built by cargo.
+    /// Path of the program `wingbeat` for `notifications`, `handshakes` and `growth`. Default: built by cargo.
     #[arg(long)]
     wingbeat: Option<PathBuf>,
-    /// The servers that `notifications` measures beside the builds of Wingbeat, separated by commas. Default: all.
+    /// The servers that `notifications` and `handshakes` measure beside the builds of Wingbeat, separated by commas.
+    /// Default: all.
     #[arg(long, value_delimiter = ',', ignore_case = true, value_parser = ["bun", "nchan", "socket.io", "floor"])]
     beside: Vec<String>,
     /// In `notifications`, give each build of Wingbeat a Redis, and also measure that. Leaves out the other servers.

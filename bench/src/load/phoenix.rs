@@ -53,7 +53,7 @@ pub(crate) struct Answer(pub(super) Vec<u8>);
 
 impl Answer {
     /// Receives one frame. Blocks.
-    pub(crate) fn receive(stream: &mut TcpStream) -> io::Result<Self> {
+    pub(crate) fn receive(stream: &mut impl Read) -> io::Result<Self> {
         let mut frame = Vec::new();
         let mut byte = [0];
         let len = loop {

@@ -86,7 +86,7 @@ impl Results {
     fn print(&self, columns: [&str; 4]) {
         let [cell, server, cost, ratio] = columns;
         match self.format {
-            Format::Table => println!("{cell:<33} {server:<12} {cost:<30} {ratio}"),
+            Format::Table => println!("{cell:<33} {server:<24} {cost:<30} {ratio}"),
             Format::Markdown => print_line(columns.map(String::from)),
             Format::Json => {}
         }

@@ -53,6 +53,8 @@ pub enum Name {
     Rates,
     /// Logins with a JWT, and notifications through the HTTP API, compared with Bun, Nchan, Socket.IO and the floor.
     Notifications,
+    /// Full and resumed TLS handshakes, each with a login, compared with Bun and Nchan.
+    Handshakes,
     /// Storms on the standalone server at two sizes: CPU time per client, peak memory, and the wait of a bystander.
     Growth,
     /// Many clients that join one topic with presence, compared with `--baseline` and the servers of `--other`.
@@ -150,6 +152,7 @@ impl Suite {
             Name::Channels => self.measure_channels(placement),
             Name::Rates => rates::run(self, placement).map(|()| true),
             Name::Notifications => notifications::run(self, placement.with_one_thread()).map(|()| true),
+            Name::Handshakes => notifications::handshakes::run(self, placement.with_one_thread()).map(|()| true),
             Name::Growth => growth::run(self, placement),
             Name::Presence => presence::run(self, placement).map(|()| true),
             Name::Client => client::run(self, placement.with_one_thread()).map(|()| true),

@@ -86,7 +86,7 @@ impl Server {
         let mut child = placement.spawn(command.stdin(Stdio::null()).stdout(Stdio::piped()))?;
         let does_not_listen = |reason: String| Error::other(format!("{} does not listen: {reason}", program.name));
         let place = child.read_place().map_err(|error| does_not_listen(error.to_string()))?;
-        let address = place.trim_start_matches("http://").parse();
+        let address = place.trim_start_matches("http://").trim_start_matches("https://").parse();
         let address =
             address.map_err(|_| does_not_listen(format!("expected an IP address and a port, found {place:?}")))?;
         wait_until_idle(child.id())?;

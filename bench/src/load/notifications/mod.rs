@@ -2,6 +2,7 @@
 //! are equal, and each one is checked where it arrives.
 
 pub(crate) mod backend;
+mod handshakes;
 mod protocol;
 
 use std::io;
@@ -11,6 +12,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 pub use backend::Calls;
+pub use handshakes::TlsUsers;
 pub use protocol::Protocol;
 
 use super::idle::{MemorySlope, slope};

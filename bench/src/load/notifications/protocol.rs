@@ -1,6 +1,6 @@
 //! How a user logs in to each server, and what a notification looks like when it arrives.
 
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::net::TcpStream;
 
 use serde_json::json;
@@ -48,6 +48,24 @@ impl Protocol {
         Ok(streams)
     }
 
+    /// Logs these users in at the same time, over streams that are already open. Does not support Socket.IO.
+    pub(super) fn log_in_over<S: Read + Write>(
+        self,
+        target: &Target,
+        streams: &mut [S],
+        users: &[usize],
+    ) -> io::Result<()> {
+        let logins = Vec::from_iter(users.iter().map(|&user| self.login(user)));
+        for (stream, (path, _)) in streams.iter_mut().zip(&logins) {
+            stream.write_all(target.request(path).as_bytes())?;
+        }
+        for (stream, (_, frame)) in streams.iter_mut().zip(&logins) {
+            read_response(stream)?;
+            stream.write_all(frame)?;
+        }
+        streams.iter_mut().zip(users).try_for_each(|(stream, &user)| self.check_login(stream, user))
+    }
+
     /// The path of a user's request, and the first frame.
     fn login(self, user: usize) -> (String, Vec<u8>) {
         let token = token(user);
@@ -59,7 +77,7 @@ impl Protocol {
     }
 
     /// Checks that the user is accepted, and could recover missed messages if the server has a history.
-    fn check_login(self, stream: &mut TcpStream, user: usize) -> io::Result<()> {
+    fn check_login(self, stream: &mut impl Read, user: usize) -> io::Result<()> {
         match self {
             Self::Nchan => Ok(()),
             Self::Bun => Answer::receive(stream)?.check_reply(&inbox(user), None),
@@ -106,7 +124,7 @@ fn join_with_history(topic: &str) -> Vec<u8> {
     join_frame_with(topic, &json!({ "phx_history": {} }))
 }
 
-fn check_join_with_history(stream: &mut TcpStream, topic: &str) -> io::Result<()> {
+fn check_join_with_history(stream: &mut impl Read, topic: &str) -> io::Result<()> {
     Answer::receive(stream)?.check_reply(topic, None)?;
     let answer = Answer::receive(stream)?;
     let message = answer.message().unwrap_or_default();

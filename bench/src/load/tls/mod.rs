@@ -1,7 +1,8 @@
-//! WebSockets over TLS for the generator. The client offers only TLS 1.3 with AES-128-GCM, X25519 and ECDSA on P-256,
+//! WebSockets over TLS for the generator. The client offers only TLS 1.3 with AES-128-GCM, X25519 and ECDSA or RSA,
 //! and resumes no session, so all servers do the same work. It checks neither certificates nor signatures, so it is
 //! only for measurements.
 
+pub mod browser;
 mod opening;
 mod records;
 

@@ -121,7 +121,7 @@ fn client_config() -> io::Result<ClientConfig> {
 /// Accepts every certificate, because the server creates its own at each start. Accepts every signature, because
 /// checking it takes longer than making it, and the generator would be the bottleneck.
 #[derive(Debug)]
-struct AcceptAny;
+pub(super) struct AcceptAny;
 
 impl ServerCertVerifier for AcceptAny {
     fn verify_server_cert(
@@ -154,6 +154,6 @@ impl ServerCertVerifier for AcceptAny {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        vec![SignatureScheme::ECDSA_NISTP256_SHA256]
+        vec![SignatureScheme::ECDSA_NISTP256_SHA256, SignatureScheme::RSA_PSS_SHA256]
     }
 }

@@ -2,6 +2,7 @@
 //! through the HTTP API. Each cell starts new servers. They stay up and take short turns, so that a change of the
 //! machine's speed affects all alike.
 
+pub(super) mod handshakes;
 mod servers;
 
 use std::io;

@@ -27,6 +27,14 @@ pub(super) struct Contender {
     pub(super) program: Program,
     pub(super) protocol: Protocol,
     has_redis: bool,
+    certificate: Option<Certificate>,
+}
+
+/// The paths of two PEM files.
+#[derive(Clone)]
+pub(super) struct Certificate {
+    pub(super) chain: String,
+    pub(super) key: String,
 }
 
 /// Our server, and the other builds of it that the options name.
@@ -40,36 +48,56 @@ pub(super) fn builds(suite: &Suite) -> io::Result<Vec<Contender>> {
     Ok(all)
 }
 
-/// The other servers that the options select.
+/// The other servers that the options select, and the floor.
 pub(super) fn others(suite: &Suite) -> io::Result<Vec<Contender>> {
-    let mut all = Vec::new();
-    let is_selected = |name: &str| {
-        let is_named = suite.beside.is_empty() || suite.beside.iter().any(|named| named.eq_ignore_ascii_case(name));
-        is_named && !suite.has_redis
-    };
-    for (name, path, arguments, protocol) in [
-        ("Bun", programs::bun(), &[BUN][..], Protocol::Bun),
-        ("Nchan", NGINX.into(), &[], Protocol::Nchan),
-        ("Socket.IO", "node".into(), &[SOCKET_IO], Protocol::SocketIo),
-    ] {
-        if is_selected(name) && suite.peers != Peers::None {
-            all.push(Contender::new(&Program::new(Kind::Peer, name, path), arguments, protocol, suite));
-        }
-    }
-    if is_selected("floor") {
+    let mut all = peers(suite);
+    if is_selected("floor", suite) {
         let floor = Program::new(Kind::Floor, "floor", programs::build("floor", &[])?);
         all.push(Contender::new(&floor, &["--notifications"], Protocol::Floor, suite));
     }
     Ok(all)
 }
 
+/// The servers of other projects that the options select.
+pub(super) fn peers(suite: &Suite) -> Vec<Contender> {
+    let mut all = Vec::new();
+    for (name, path, arguments, protocol) in [
+        ("Bun", programs::bun(), &[BUN][..], Protocol::Bun),
+        ("Nchan", NGINX.into(), &[], Protocol::Nchan),
+        ("Socket.IO", "node".into(), &[SOCKET_IO], Protocol::SocketIo),
+    ] {
+        if is_selected(name, suite) && suite.peers != Peers::None {
+            all.push(Contender::new(&Program::new(Kind::Peer, name, path), arguments, protocol, suite));
+        }
+    }
+    all
+}
+
+fn is_selected(name: &str, suite: &Suite) -> bool {
+    let is_named = suite.beside.is_empty() || suite.beside.iter().any(|named| named.eq_ignore_ascii_case(name));
+    is_named && !suite.has_redis
+}
+
 impl Contender {
     fn new(program: &Program, arguments: &[&str], protocol: Protocol, suite: &Suite) -> Self {
-        Self { program: program.with(&program.name, arguments), protocol, has_redis: suite.has_redis }
+        Self {
+            program: program.with(&program.name, arguments),
+            protocol,
+            has_redis: suite.has_redis,
+            certificate: None,
+        }
     }
 
     pub(super) fn start(&self, placement: Placement) -> io::Result<Running> {
         self.start_as(&mut Command::new(&self.program.path), placement)
+    }
+
+    pub(super) fn serves_tls(&self) -> bool {
+        matches!(self.protocol, Protocol::Wingbeat | Protocol::Bun | Protocol::Nchan)
+    }
+
+    pub(super) fn start_with_tls(&self, certificate: &Certificate, placement: Placement) -> io::Result<Running> {
+        Self { certificate: Some(certificate.clone()), ..self.clone() }.start(placement)
     }
 
     /// Starts the server so that its resident memory is what it uses. With huge pages, the first users would make
@@ -86,11 +114,15 @@ impl Contender {
 
     fn start_as(&self, command: &mut Command, placement: Placement) -> io::Result<Running> {
         if self.protocol == Protocol::Nchan {
-            let server = start_nginx(command, placement).map_err(|error| self.blame(&error))?;
+            let server =
+                start_nginx(command, self.certificate.as_ref(), placement).map_err(|error| self.blame(&error))?;
             return Ok(Running { server, redis: None });
         }
         command.env("WINGBEAT_JWT_SECRET", JWT_SECRET).env("WINGBEAT_API_KEY", API_KEY);
         command.env("WINGBEAT_API_RATE", API_RATE).env("NODE_ENV", "production").env("DO_NOT_TRACK", "1");
+        if let Some(Certificate { chain, key }) = &self.certificate {
+            command.env("WINGBEAT_TLS_CERT", chain).env("WINGBEAT_TLS_KEY", key);
+        }
         let redis = self.has_redis.then(Server::redis).transpose()?;
         let mut program = self.program.clone();
         program.arguments.extend(redis.iter().map(|redis| format!("--redis=redis://{}", redis.target().address)));
@@ -103,10 +135,14 @@ impl Contender {
     }
 }
 
-fn start_nginx(command: &mut Command, placement: Placement) -> io::Result<Server> {
+fn start_nginx(command: &mut Command, certificate: Option<&Certificate>, placement: Placement) -> io::Result<Server> {
     let address = free_address()?;
     let folder = programs::program_folder()?.join("nchan");
-    let config = NGINX_CONFIG.replace("{address}", &address.to_string()).replace("{key}", API_KEY);
+    let mut listen = format!("listen {address} backlog=4096");
+    if let Some(Certificate { chain, key }) = certificate {
+        listen += &format!(" ssl; ssl_certificate {chain:?}; ssl_certificate_key {key:?}");
+    }
+    let config = NGINX_CONFIG.replace("{listen}", &listen).replace("{key}", API_KEY);
     fs::create_dir_all(&folder)?;
     fs::write(folder.join("nginx.conf"), config)?;
     command.args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(folder);
