@@ -29,15 +29,19 @@ impl Identity {
     /// Creates a certificate for these host names or IP addresses.
     pub fn new(names: &[&str]) -> Self {
         let names = Vec::from_iter(names.iter().map(ToString::to_string));
-        let own = rcgen::generate_simple_self_signed(names).expect("a certificate");
-        Self { certificate: own.cert.pem(), key: own.signing_key.serialize_pem() }
+        Self::sign(&rcgen::CertificateParams::new(names).expect("names"))
     }
 
     /// Creates a certificate for `localhost` that is valid from 1 January of `years.start` to 1 January of `years.end`.
     pub fn valid(years: Range<i32>) -> Self {
         let mut params = rcgen::CertificateParams::new(["localhost".to_owned()]).expect("a name");
         [params.not_before, params.not_after] = [years.start, years.end].map(|year| rcgen::date_time_ymd(year, 1, 1));
-        let key = rcgen::KeyPair::generate().expect("a key");
+        Self::sign(&params)
+    }
+
+    /// Uses P-256 like most real certificates. The default of rcgen is the slower P-384.
+    fn sign(params: &rcgen::CertificateParams) -> Self {
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
         Self { certificate: params.self_signed(&key).expect("a certificate").pem(), key: key.serialize_pem() }
     }
 

@@ -165,8 +165,8 @@ impl Handler for Publisher {
 }
 
 fn certificate() -> Result<TlsConfig, Box<dyn Error>> {
-    let own = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
-    Ok(TlsConfig::from_pem(own.cert.pem().as_bytes(), own.signing_key.serialize_pem().as_bytes())?)
+    let own = wingbeat_testkit::Identity::localhost();
+    Ok(TlsConfig::from_pem(own.certificate.as_bytes(), own.key.as_bytes())?)
 }
 
 fn main() -> ExitCode {

@@ -102,8 +102,8 @@ impl Channel for Files {
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let Arguments { listen } = Arguments::parse();
-    let own = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
-    let tls = TlsConfig::from_pem(own.cert.pem().as_bytes(), own.signing_key.serialize_pem().as_bytes())?;
+    let own = wingbeat_testkit::Identity::localhost();
+    let tls = TlsConfig::from_pem(own.certificate.as_bytes(), own.key.as_bytes())?;
     let secure = Listener::tcp(SocketAddr::new(listen.ip(), 0)).with_tls(tls);
     let config = Config::from_env()?.with_listener(Listener::tcp(listen)).with_listener(secure);
     let options = MountOptions::new().with_longpoll(LongPollOptions::new()).with_compress(DeflateConfig::DEFAULT);

@@ -54,7 +54,7 @@ fn hello(groups: &[NamedGroup]) -> Vec<u8> {
     let names = Vec::from_iter(groups.iter().flat_map(|&group| u16::from(group).to_be_bytes()));
     let extensions = [
         extension(43, &sized(1, &[3, 4])),
-        extension(13, &sized(2, &[4, 3, 8, 7])),
+        extension(13, &sized(2, &[4, 3])),
         extension(10, &sized(2, &names)),
         extension(51, &sized(2, &Vec::from_iter(groups.iter().flat_map(key)))),
     ];
