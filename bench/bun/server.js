@@ -1,5 +1,6 @@
 // Notifications with Bun's publish and subscribe, with the variables, tokens, joins and HTTP requests of
 // `wingbeat serve --allow 'inbox:{sub}'`. It has no history and no rate limits, and a connection outlives its token.
+// With a certificate, it serves TLS for the benchmark of handshakes.
 
 import { timingSafeEqual } from "node:crypto"
 import { parseArgs } from "node:util"
