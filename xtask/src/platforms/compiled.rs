@@ -33,8 +33,8 @@ const TARGETS: &[(&str, &[&str], &[&str])] = &[
 /// Packages whose build scripts need a C compiler for the target. The check links nothing, so these build scripts are
 /// skipped. Each package gets these settings instead of its script's output.
 const WRITTEN_IN_C: &[(&str, &[&str])] = &[
-    // The first selects the bindings, and the build script of aws-lc-rs requires the second.
-    ("aws-lc-sys", &["rustc-cfg=['universal']", "include=''"]),
+    // The first selects the bundled bindings, and the build script of aws-lc-rs requires the second.
+    ("aws-lc-sys", &["rustc-cfg=['universal','aws_lc_has_native_private_seed']", "include=''"]),
     ("libmimalloc-sys", &["rustc-link-lib=[]"]),
     ("ring", &["rustc-link-lib=[]"]),
 ];
