@@ -45,7 +45,7 @@ async fn ask_in_vain(app: &Arc<App>, socket: &TestSocket, fate: Fate) {
     let asking = [(); AT_ONCE].map(|()| tokio::spawn(handle.ask::<bool>("q", ()).into_future()));
     settle(&endpoint).await;
     for _ in 0..AT_ONCE {
-        let received = memory_client(&socket).poll_recv(&mut task::Context::from_waker(Waker::noop()));
+        let received = memory_client(socket).poll_recv(&mut task::Context::from_waker(Waker::noop()));
         assert!(matches!(received, Poll::Ready(Some(_))), "each question is sent");
     }
     match fate {

@@ -91,7 +91,7 @@ async fn watch(socket: &TestSocket) -> (Vec<f64>, Vec<f64>) {
         let until = begun + STEP * step + STEP / 2;
         let look = async {
             sleep(until - Instant::now()).await;
-            while let Some(message) = memory_client(&socket).try_recv() {
+            while let Some(message) = memory_client(socket).try_recv() {
                 let message: Value = serde_json::from_slice(message.as_message().as_bytes()).expect("JSON");
                 let times = if message[3] == "phx_channel_expiring" { &mut reminders } else { &mut ends };
                 times.push((STEP * step).as_secs_f64());

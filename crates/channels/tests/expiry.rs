@@ -87,7 +87,7 @@ async fn refusal(socket: &TestSocket, params: Value) -> Value {
 /// The next message as it is on the wire; `None` after the Close.
 async fn next(socket: &TestSocket) -> Option<Value> {
     loop {
-        if let Some(message) = memory_client(&socket).try_recv() {
+        if let Some(message) = memory_client(socket).try_recv() {
             return serde_json::from_slice(message.as_message().as_bytes()).ok();
         }
         if socket.close_code().is_some() {

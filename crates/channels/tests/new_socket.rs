@@ -228,7 +228,7 @@ impl Scene {
 /// The events that wait for `socket`. A reply shows its role, and `phx_error` its reason.
 fn received(socket: &TestSocket) -> String {
     let mut events = Vec::new();
-    while let Some(message) = memory_client(&socket).try_recv() {
+    while let Some(message) = memory_client(socket).try_recv() {
         let message: Value = serde_json::from_slice(message.as_message().as_bytes()).expect("JSON");
         let is_accepted_renewal = message[2] == "phoenix" && message[4]["status"] == "ok";
         if is_accepted_renewal {

@@ -82,7 +82,7 @@ impl ConnectionArgs {
             (Duration::ZERO, Some(_)) => Err(Failure::usage("--ping-timeout needs Pings, but --ping 0 sends none")),
             (_, Some(Duration::ZERO)) => Err(Failure::usage("--ping-timeout must be above 0; --ping 0 sends no Pings")),
             (interval, timeout) => {
-                Ok(Some(PingOptions::new(interval, timeout.unwrap_or(PingOptions::DEFAULT.timeout))))
+                Ok(Some(PingOptions::new(interval, timeout.unwrap_or(PingOptions::DEFAULT.timeout()))))
             }
         }
     }

@@ -68,6 +68,8 @@ pub use crate::handler::{Handler, Info};
 #[cfg(feature = "axum")]
 pub use crate::http::extractor::WebSocketUpgrade;
 pub use crate::http::not_found;
+#[doc(inline)]
+pub use crate::listen::TlsConfig;
 pub use crate::message::EncodedMessage;
 pub use crate::message_stream::MessageStream;
 pub use crate::options::drain::Drain;

@@ -14,10 +14,16 @@ use wingbeat_channels::{
 use wingbeat_nats::Nats;
 use wingbeat_rooms::{Member, Membership, Room, RoomContext, RoomError, RoomOptions, WithRoom};
 use wingbeat_transport::listen::{Listener, TlsConfig};
+use wingbeat_transport::options::Limits;
 use wingbeat_transport::{self as transport, EncodedMessage, Handler, Message, SocketOptions};
 
 use crate::Failure;
 use crate::plan::{Order, Receipt, Report, Series, json};
+
+/// The documented default of `LongPollOptions::with_body_limits`.
+const LONG_POLL_BODY_BYTES: usize = 8_000_000;
+/// The documented default of `SocketOptions::with_idle_timeout`.
+const RAW_IDLE_SECONDS: u64 = 60;
 
 /// The state of a node.
 struct Node {
@@ -38,17 +44,18 @@ pub(crate) async fn serve(nats: &str) -> Result<(), Failure> {
     let own = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
     let tls = TlsConfig::from_pem(own.cert.pem().as_bytes(), own.signing_key.serialize_pem().as_bytes())?;
     let config = Config::new().with_listener(Listener::tcp(any_port));
-    let (raw, long_poll) = (SocketOptions::default(), LongPollOptions::new());
-    let mount = MountOptions::new().with_longpoll(long_poll.clone());
+    let mount = MountOptions::new().with_longpoll(LongPollOptions::new());
     let limits = json!({
-        "rawBytes": raw.limits.max_message_bytes(),
+        "rawBytes": Limits::DEFAULT.max_message_bytes(),
         "webSocketBytes": mount.max_frame_size,
-        "longPollBytes": long_poll.max_body_bytes,
-        "idleSeconds": raw.idle_timeout.max(mount.timeout).map(|timeout| timeout.as_secs()),
+        "longPollBytes": LONG_POLL_BODY_BYTES,
+        "idleSeconds": mount.timeout.map(|timeout| timeout.as_secs().max(RAW_IDLE_SECONDS)),
     });
     let guest = node(config.with_listener(Listener::tcp(any_port).with_tls(tls)), Some(owner_handle.clone()))
         .socket_with::<AnySocket>("/socket", mount)
-        .handler("/raw", raw, None, |request| Ok(RawLedger(report(format!("{:?}", request.head.version)))));
+        .handler("/raw", SocketOptions::default(), None, |request| {
+            Ok(RawLedger(report(format!("{:?}", request.head.version))))
+        });
     let guest_handle = guest.handle();
     let mut running = guest.start(Router::new().route("/", get(|| async { Html("<title>a page</title>") })))?;
     tokio::join!(owner_handle.ready(), guest_handle.ready());

@@ -107,7 +107,7 @@ impl OrderWorld {
         let payload = self.next_message(kind, None);
         match kind {
             SimulatedTopic::Room => {
-                assert!(hooks::broadcast_change(endpoint, &Topic::from(kind.topic()), EVENT, payload, None))
+                assert!(hooks::broadcast_change(endpoint, &Topic::from(kind.topic()), EVENT, payload, None));
             }
             _ => endpoint.broadcast(kind.topic(), EVENT, payload).expect("the inbox has space"),
         }

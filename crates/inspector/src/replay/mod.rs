@@ -28,7 +28,7 @@ const MAX_RECEIVED_BYTES: usize = 64 << 20;
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Options of [`replay`].
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct ReplayOptions {
     /// How to connect to the server, and headers for the request. Recorded headers are not sent, because their secrets
@@ -68,12 +68,6 @@ impl ReplayOptions {
     pub fn with_variable(mut self, variable: Variable) -> Self {
         self.variables.push(variable);
         self
-    }
-}
-
-impl Default for ReplayOptions {
-    fn default() -> Self {
-        Self { connect: ConnectOptions::default(), pace: Pace::default(), variables: Vec::new() }
     }
 }
 

@@ -342,8 +342,7 @@ fn a_close_with_an_invalid_header_is_not_the_end_of_the_connection() {
 /// Another thread can still hold a connection that is being removed, to record or to free its frames.
 #[test]
 fn a_connection_that_changes_after_its_removal_leaks_no_memory() {
-    let mut options = RecorderOptions::default();
-    options.max_connections = 1;
+    let options = RecorderOptions { max_connections: 1, ..RecorderOptions::default() };
     let removals: [fn(&Recorder); 2] = [Recorder::clear, |recorder| drop(open(recorder, false))];
     for remove in removals {
         let recorder = Recorder::new(options.clone());

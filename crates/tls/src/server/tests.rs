@@ -68,7 +68,7 @@ fn answer(config: &Arc<ServerConfig>, groups: &[NamedGroup]) -> Option<NamedGrou
     let mut server = ServerConnection::new(config.clone()).unwrap();
     server.read_tls(&mut &hello(groups)[..]).unwrap();
     server.process_new_packets().unwrap();
-    server.negotiated_key_exchange_group().map(|group| group.name())
+    server.negotiated_key_exchange_group().map(rustls::crypto::SupportedKxGroup::name)
 }
 
 /// Completes a handshake, checks that it took one hello, and returns its group.
