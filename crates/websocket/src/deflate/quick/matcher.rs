@@ -44,6 +44,8 @@ impl Matcher {
 
     /// Returns the tokens of the block that begins at `start`, and where it ends. A message's first block begins at 0,
     /// and each later one where the previous one ended.
+    // As a function of its own, this loop keeps more of its values in registers.
+    #[inline(never)]
     pub(super) fn tokenize(&mut self, message: &[u8], start: usize) -> (&[Token], usize) {
         let searchable = message.len().saturating_sub(READ_BYTES - 1);
         // The last match of this block, or an empty range before the first.

@@ -42,8 +42,7 @@ impl Positions {
 
     /// Inserts the `candidates` in order, and stops at the first whose bytes have probably occurred before. Returns that
     /// position and the distance from [`insert`](Self::insert).
-    // As a function of its own, this loop keeps all its values in registers.
-    #[inline(never)]
+    #[inline(always)]
     pub(super) fn search(&mut self, message: &[u8], candidates: Range<usize>) -> Option<(usize, usize)> {
         let mut at = candidates.start;
         let mut rest = message.get(at..candidates.end + READ_BYTES - 1)?;
