@@ -1960,7 +1960,7 @@ var Heartbeat = class {
 // js/wingbeat/token/refusal.js
 function refusalKind(response) {
 	if (response?.other_user === true) return "other user";
-	const stale = response?.stale || staleIn(response?.reason);
+	const stale = response?.stale;
 	if (response?.right === "join") {
 		if (!stale) return "no right";
 		return stale === "socket" ? "revoked socket" : "revoked token";
@@ -1970,10 +1970,6 @@ function refusalKind(response) {
 }
 function isTemporary(response) {
 	return typeof response?.retry_after_ms === "number" || /^reauth (timeout|crashed)$/.test(response?.reason);
-}
-function staleIn(reason) {
-	if (/revoked for this topic$/.test(reason)) return "socket";
-	return /^token (is|has) /.test(reason) ? "token" : void 0;
 }
 // js/wingbeat/token/token_state.js
 const DOUBT_MS = 4e3;
