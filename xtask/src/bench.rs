@@ -17,9 +17,7 @@ pub(crate) fn run(workspace: &Workspace, profile: &str, arguments: &[String]) ->
     if has("--redis") || ["growth", "all"].contains(&name.as_str()) {
         install::tools(workspace, &[install::program("redis-server")])?;
     }
-    if ["notifications", "all"].contains(&name.as_str()) && !has("--no-peers") && !has("--redis") {
-        install::tools(workspace, NOTIFICATION_PEERS)?;
-    } else if name == "handshakes" && !has("--no-peers") {
+    if ["notifications", "handshakes", "all"].contains(&name.as_str()) && !has("--no-peers") && !has("--redis") {
         install::tools(workspace, NOTIFICATION_PEERS)?;
     } else if name == "compression" && !has("--no-peers") {
         install::tools(workspace, COMPRESSION_PEERS)?;
