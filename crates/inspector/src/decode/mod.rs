@@ -53,7 +53,7 @@ pub(crate) const MAX_TOGETHER: usize = 64;
 pub struct Decoded {
     /// The name of the protocol, such as `Phoenix`, `Socket.IO`, `JSON` or `text`.
     pub protocol: &'static str,
-    /// A summary in one line of at most [`summary::MAX_SUMMARY_BYTES`], without control characters.
+    /// A summary in one line of at most 240 bytes, without control characters.
     pub summary: String,
     /// Whether it is a heartbeat.
     pub is_heartbeat: bool,
@@ -72,7 +72,7 @@ pub struct Decoded {
     /// The payload as a tree, if it can be parsed.
     pub body: Option<Value>,
     /// The other protocol messages, if one WebSocket message contained several: packets of MQTT, records of SignalR, or
-    /// a batch of JSON-RPC. At most [`MAX_TOGETHER`] minus one. The summary covers all of them.
+    /// a batch of JSON-RPC. There are at most 63. The summary covers all of them.
     pub more: Vec<Decoded>,
 }
 

@@ -18,7 +18,7 @@ const LINE_BYTES: usize = 16;
 /// The maximum number of [changes] that are returned: 200.
 pub const MAX_CHANGES: usize = 200;
 
-/// A payload to show. To show it as a tree in a certain format, use [`Encoding::read`].
+/// A payload to show.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a>(&'a [u8]);
 

@@ -8,7 +8,7 @@ use wingbeat_websocket::{CloseCode, Opcode};
 
 use crate::record::Side;
 
-/// A rule. The [module](super) describes its syntax.
+/// A rule, in the syntax of `wingbeat inspect --fault`.
 #[derive(Clone, Debug)]
 pub struct Rule {
     /// The original text.
