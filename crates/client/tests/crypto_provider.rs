@@ -13,9 +13,10 @@ use wingbeat_engine::hooks::BrokerTls;
 use wingbeat_testkit::Identity;
 use wingbeat_transport::listen::TlsConfig;
 
-/// Installs a provider with one cipher suite and one signature scheme.
+/// Installs a provider with one cipher suite and one signature scheme, which prefers P-384 as rustls does.
 fn install() -> &'static Arc<CryptoProvider> {
     let mut provider = wingbeat_testkit::crypto_provider();
+    provider.kx_groups = vec![kx_group::SECP384R1, kx_group::X25519, kx_group::SECP256R1];
     provider.cipher_suites = vec![rustls::crypto::ring::cipher_suite::TLS13_CHACHA20_POLY1305_SHA256];
     let WebPkiSupportedAlgorithms { all, mapping } = provider.signature_verification_algorithms;
     provider.signature_verification_algorithms = WebPkiSupportedAlgorithms { all, mapping: &mapping[..1] };
@@ -35,7 +36,10 @@ fn a_server_uses_the_installed_provider() {
 #[test]
 fn an_adapter_uses_the_installed_provider() {
     let provider = install();
-    assert!(Arc::ptr_eq(BrokerTls::default().config(None).unwrap().crypto_provider(), provider));
+    let config = BrokerTls::default().config(None).unwrap();
+    assert_eq!(config.crypto_provider().cipher_suites, provider.cipher_suites);
+    let groups = Vec::from_iter(config.crypto_provider().kx_groups.iter().map(|group| group.name()));
+    assert_eq!(groups, [NamedGroup::X25519, NamedGroup::secp256r1, NamedGroup::secp384r1]);
 }
 
 #[tokio::test]

@@ -28,10 +28,11 @@ const LIBRARY: Option<Library> =
 const LIBRARY: Option<Library> = None;
 
 pub(crate) static BUILT_IN: LazyLock<Option<Arc<CryptoProvider>>> =
-    LazyLock::new(|| LIBRARY.map(|library| Arc::new(with_p384_last((library.provider)()))));
+    LazyLock::new(|| LIBRARY.map(|library| Arc::new((library.provider)())));
 
 /// A client sends a key for its first classical group. Servers expect X25519, and P-384 is several times slower.
-pub(crate) fn with_p384_last(mut provider: CryptoProvider) -> CryptoProvider {
+pub(crate) fn with_p384_last(provider: &CryptoProvider) -> CryptoProvider {
+    let mut provider = provider.clone();
     provider.kx_groups.sort_by_key(|group| group.name() == NamedGroup::secp384r1);
     provider
 }

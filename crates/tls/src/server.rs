@@ -72,8 +72,11 @@ struct HelloReader {
 impl ResolvesServerCert for HelloReader {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let listed = hello.named_groups().unwrap_or_default();
-        let mut preferred = listed.iter().take_while(|&&name| name != NamedGroup::secp384r1);
-        PREFERS_FASTER_GROUP.set(preferred.any(|name| self.faster_groups.contains(name)));
+        let preferred = listed.iter().take_while(|&&name| name != NamedGroup::secp384r1);
+        // A hybrid key contains one for X25519, which clients send by itself, too.
+        let mut classical =
+            preferred.map(|&name| if name == NamedGroup::X25519MLKEM768 { NamedGroup::X25519 } else { name });
+        PREFERS_FASTER_GROUP.set(classical.any(|name| self.faster_groups.contains(&name) && listed.contains(&name)));
         Some(self.certificate.clone())
     }
 }

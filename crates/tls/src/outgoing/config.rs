@@ -15,6 +15,7 @@ use x509_cert::spki::SubjectPublicKeyInfoOwned;
 use super::pem_file::PemFile;
 use super::system;
 use super::verifier::{CertificateVerifier, TrustedRoots};
+use crate::provider::{provider, with_p384_last};
 
 /// Which certificates a server may show.
 #[derive(Clone)]
@@ -121,9 +122,9 @@ impl ClientTls {
     /// # Errors
     /// The system's verifier cannot be loaded, there is no provider, or it has none of the versions.
     pub fn config(&self) -> Result<ClientConfig, Error> {
-        let provider = crate::provider()?;
-        let verifier = self.verifier(provider)?;
-        let builder = ClientConfig::builder_with_provider(provider.clone()).with_protocol_versions(self.versions)?;
+        let provider = Arc::new(with_p384_last(provider()?));
+        let verifier = self.verifier(&provider)?;
+        let builder = ClientConfig::builder_with_provider(provider).with_protocol_versions(self.versions)?;
         Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())
     }
 

@@ -104,6 +104,17 @@ fn chromium_needs_one_hello() {
 }
 
 #[test]
+fn a_client_that_lists_p384_between_its_two_keys_needs_one_hello() {
+    let identity = Identity::localhost();
+    let rustls = [X25519MLKEM768, secp384r1, X25519, secp256r1];
+    assert_eq!(answer(&server(built_in(), &identity), &rustls), Some(BEST));
+    let with_ring = server(&plain_ring().into(), &identity);
+    assert_eq!(answer(&with_ring, &rustls), Some(X25519));
+    // Without X25519, the client can only be asked for P-384, and is not rejected.
+    assert_eq!(answer(&with_ring, &[X25519MLKEM768, secp384r1]), None);
+}
+
+#[test]
 fn a_client_without_ml_kem_needs_one_hello() {
     let safari = [GREASE, X25519, secp256r1, secp384r1, NamedGroup::secp521r1];
     let openssl = [X25519, secp256r1, NamedGroup::X448, NamedGroup::secp521r1, secp384r1, NamedGroup::FFDHE2048];
@@ -137,7 +148,7 @@ fn a_provider_with_only_p384_serves_a_client_that_prefers_another_group() {
     let identity = Identity::localhost();
     let provider = CryptoProvider { kx_groups: vec![ring::kx_group::SECP384R1], ..plain_ring() };
     let config = server(&provider.into(), &identity);
-    assert_eq!(connect(&config, &identity, with_p384_last(plain_ring()), &TLS12), secp384r1);
+    assert_eq!(connect(&config, &identity, with_p384_last(&plain_ring()), &TLS12), secp384r1);
 }
 
 #[test]
@@ -145,7 +156,7 @@ fn our_clients_need_one_hello() {
     let identity = Identity::localhost();
     let ours = server(built_in(), &identity);
     let without_ml_kem = identity.server_config();
-    for (client, group) in [(CryptoProvider::clone(built_in()), BEST), (with_p384_last(plain_ring()), X25519)] {
+    for (client, group) in [(with_p384_last(built_in()), BEST), (with_p384_last(&plain_ring()), X25519)] {
         assert_eq!(connect(&ours, &identity, client.clone(), &TLS13), group);
         assert_eq!(connect(&without_ml_kem, &identity, client, &TLS13), X25519);
     }

@@ -146,6 +146,9 @@ impl TlsConfig {
 
     /// The rustls configuration for a new connection, if you accept TLS connections yourself. `offers_http2` adds `h2`
     /// to the protocols (ALPN).
+    ///
+    /// Keep its certificate resolver, which also selects the key exchange. For a resolver of your own, build a new
+    /// configuration and pass it to [`from_rustls`](Self::from_rustls).
     #[must_use]
     pub fn server_config(&self, offers_http2: bool) -> Arc<ServerConfig> {
         let current = self.inner.current.read();
