@@ -62,6 +62,9 @@ pub enum ProtocolError {
     /// A compressed message is not a complete DEFLATE stream.
     #[error("a compressed message does not inflate (RFC 7692 §7.2.2)")]
     InvalidDeflate,
+    /// A compressed message has far more final DEFLATE blocks than its size can explain. Each one is costly to inflate.
+    #[error("a compressed message has too many final blocks for its size")]
+    TooManyFinalBlocks,
     /// A compressed message inflates by a larger factor than `DeflateConfig::with_max_ratio` allows.
     #[error("a compressed message is more than {limit} times as large as it came")]
     RatioTooHigh {
@@ -96,7 +99,7 @@ impl ProtocolError {
             | Self::CloseTooShort
             | Self::InvalidCloseCode(_) => CloseCode::PROTOCOL_ERROR,
             Self::FrameTooBig { .. } | Self::MessageTooBig { .. } | Self::RatioTooHigh { .. } => CloseCode::TOO_BIG,
-            Self::TooManyFragments { .. } => CloseCode::POLICY,
+            Self::TooManyFragments { .. } | Self::TooManyFinalBlocks => CloseCode::POLICY,
             Self::InvalidUtf8 | Self::InvalidCloseReason | Self::InvalidDeflate => CloseCode::INVALID_PAYLOAD,
         }
     }

@@ -141,6 +141,38 @@ fn a_message_cannot_refer_to_that_of_another_connection() {
     }
 }
 
+/// A message of `count` streams that each have `bytes` and a final block, and then an empty stream.
+fn with_final_blocks(count: usize, bytes: usize) -> Vec<u8> {
+    let mut stream = Vec::with_capacity(bytes + 100);
+    let mut zlib = Compress::new(flate2::Compression::fast(), false);
+    zlib.compress_vec(&vec![7; bytes], &mut stream, FlushCompress::Finish).unwrap();
+    [stream.repeat(count), vec![0]].concat()
+}
+
+#[test]
+fn a_message_has_only_as_many_final_blocks_as_its_size_explains() {
+    let random = &mut Rng::with_seed(0);
+    let too_many = Err(ProtocolError::TooManyFinalBlocks);
+    for config in [NO_TAKEOVER, TAKEOVER] {
+        let mut pool = DeflatePool::new(config);
+        let cases = [
+            (16, 0, Ok(0)),
+            (17, 0, too_many),
+            (100_000, 1, too_many),
+            (32, 128, Ok(32 * 128)),
+            (33, 128, too_many),
+            (3000, 256, Ok(3000 * 256)),
+        ];
+        for (count, bytes, expected) in cases {
+            let mut receivers = Receivers::new(config, 1 << 20);
+            // An earlier message neither uses up the allowance of this one nor adds to it.
+            receivers.receive(random, &mut pool, &with_final_blocks(16, 5000)).unwrap();
+            let received = receivers.receive(random, &mut pool, &with_final_blocks(count, bytes));
+            assert_eq!(received.map(|message| message.len()), expected, "{count} blocks of {bytes} bytes");
+        }
+    }
+}
+
 /// The message as zlib inflates it, or `None` if it is invalid or incomplete.
 fn inflate_with_zlib(payload: &[u8]) -> Option<Vec<u8>> {
     let input = [payload, &TAIL, &[0x01], &TAIL].concat();

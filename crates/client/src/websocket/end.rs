@@ -102,7 +102,7 @@ impl fmt::Display for WebSocketEnd {
     }
 }
 
-/// The option that has caused `error`; `None` if RFC 6455 or RFC 7692 forbids what the server has sent.
+/// The option that has caused `error`; `None` if no option would allow what the server has sent.
 const fn exceeded_limit(error: ProtocolError) -> Option<&'static str> {
     match error {
         ProtocolError::FrameTooBig { .. } => Some("max_frame_bytes"),

@@ -200,6 +200,7 @@ const fn is_limit(error: &ProtocolError) -> bool {
         ProtocolError::FrameTooBig { .. }
             | ProtocolError::MessageTooBig { .. }
             | ProtocolError::TooManyFragments { .. }
+            | ProtocolError::TooManyFinalBlocks
             | ProtocolError::RatioTooHigh { .. }
     )
 }

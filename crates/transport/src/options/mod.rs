@@ -277,7 +277,7 @@ impl SocketOptions {
         /// Sets whether [`Handler::handle_fragment`](crate::Handler::handle_fragment) gets the parts of a message as
         /// they arrive. Default: no. The server then does not collect the parts, so with [`Limits`] of `usize::MAX` and
         /// `u32::MAX` a message may be endless, and the [message timeout](Self::with_message_timeout) does not apply.
-        /// Each compressed message takes about 80 KiB while it arrives.
+        /// Each compressed message takes about 94 KiB while it arrives.
         fn with_fragments(has_fragments: bool);
         /// Sets whether the server checks that text is UTF-8. Default: yes, as RFC 6455 §8.1 requires. Without the
         /// check, [`Handler::handle_unchecked_text`](crate::Handler::handle_unchecked_text) gets the text as bytes. The

@@ -292,7 +292,7 @@ fn complete_fragment(kind: MessageKind, payload: &[u8], checks_text: bool) -> Op
 impl Connection {
     /// The same as [`handle_fragment`](Self::handle_fragment), but also inflates compressed messages while they arrive,
     /// at most 1 KiB of compressed data per part. The limits for message size and ratio apply. While a compressed
-    /// message is incomplete, the connection holds a decompressor of about 80 KiB.
+    /// message is incomplete, the connection holds a decompressor of about 94 KiB.
     ///
     /// # Errors
     ///

@@ -2,6 +2,8 @@
 //! change values out of range to the nearest valid one, because flate2 panics if a window has fewer than 9 or more than
 //! 15 bits.
 
+use crate::error::ProtocolError;
+
 /// How to negotiate compression, how to compress, and limits on inflated messages. `Default` is
 /// [`DeflateConfig::DEFAULT`].
 ///
@@ -141,19 +143,19 @@ impl DeflateConfig {
         self.min_bytes
     }
 
-    /// How many times a message may expand, if it inflates to more than `ratio_floor_bytes`.
-    pub(crate) const fn max_ratio(&self) -> u32 {
-        self.max_ratio
-    }
-
     /// The inflated size, in bytes, up to which a message may have any ratio.
     const fn ratio_floor_bytes(&self) -> usize {
         if let Some(bytes) = self.ratio_floor_bytes { bytes } else { 32 << 20 }
     }
 
-    /// The largest inflated size that the limit on ratios allows for `compressed_bytes`.
-    pub(crate) fn ratio_limit(&self, compressed_bytes: usize) -> usize {
-        compressed_bytes.saturating_mul(self.max_ratio as usize).max(self.ratio_floor_bytes())
+    /// The size to which `compressed_bytes` may inflate, and the error beyond it.
+    pub(crate) fn inflation_limit(&self, compressed_bytes: usize, max_message_bytes: usize) -> (usize, ProtocolError) {
+        let ratio_bytes = compressed_bytes.saturating_mul(self.max_ratio as usize).max(self.ratio_floor_bytes());
+        if max_message_bytes <= ratio_bytes {
+            (max_message_bytes, ProtocolError::MessageTooBig { limit: max_message_bytes })
+        } else {
+            (ratio_bytes, ProtocolError::RatioTooHigh { limit: self.max_ratio })
+        }
     }
 }
 

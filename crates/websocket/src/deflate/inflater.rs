@@ -9,6 +9,7 @@ use sirocco::Format;
 use sirocco::inflate::Decoder;
 
 use super::DeflateConfig;
+use crate::error::ProtocolError;
 
 /// The bytes that are inflated after each message: the tail that the sender has removed, and an empty final block. The
 /// DEFLATE stream ends exactly at the end of these bytes only if the message is complete.
@@ -17,6 +18,11 @@ const END: [u8; 9] = [0x00, 0x00, 0xFF, 0xFF, 0x01, 0x00, 0x00, 0xFF, 0xFF];
 const WINDOW_BYTES: usize = 1 << DeflateConfig::MAX_WINDOW_BITS;
 /// The decoder's buffer holds a whole window, and as many new bytes.
 const BUFFER_BYTES: usize = 2 * WINDOW_BYTES;
+/// A final block can have two bytes, and continuing after it copies the window. So a message may continue only this
+/// often, and once more for each [`BYTES_PER_RESTART`] that it has inflated to. Senders have at most one final block in
+/// a fragment.
+const FREE_RESTARTS: usize = 16;
+const BYTES_PER_RESTART: usize = 256;
 
 /// Why a message did not inflate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +31,18 @@ pub(crate) enum InflateError {
     Invalid,
     /// The inflated message exceeds the limit.
     TooBig,
+    TooManyFinalBlocks,
+}
+
+impl InflateError {
+    /// The error for the peer. `too_big` names the limit that applied.
+    pub(crate) fn into_protocol_error(self, too_big: ProtocolError) -> ProtocolError {
+        match self {
+            Self::Invalid => ProtocolError::InvalidDeflate,
+            Self::TooBig => too_big,
+            Self::TooManyFinalBlocks => ProtocolError::TooManyFinalBlocks,
+        }
+    }
 }
 
 /// Inflates one message at a time, for any window. With context takeover, the caller keeps the data of earlier messages,
@@ -36,6 +54,8 @@ pub(crate) struct Inflater {
     buffer: Box<[u8]>,
     filled: usize,
     position: Position,
+    /// The inflated bytes of this message that have not paid for a restart yet.
+    restart_credit: usize,
 }
 
 /// Where the input of the current message has ended so far.
@@ -50,7 +70,8 @@ enum Position {
 impl Inflater {
     pub(crate) fn new() -> Self {
         let decoder = Box::new(Decoder::new(Format::Deflate));
-        Self { decoder, buffer: alloc::vec![0; BUFFER_BYTES].into(), filled: 0, position: Position::Start }
+        let buffer = alloc::vec![0; BUFFER_BYTES].into();
+        Self { decoder, buffer, filled: 0, position: Position::Start, restart_credit: 0 }
     }
 
     /// Begins a message that may refer to `history`, the data before it.
@@ -58,6 +79,7 @@ impl Inflater {
         let history = last_window(history);
         self.filled = history.len();
         self.position = Position::Start;
+        self.restart_credit = FREE_RESTARTS * BYTES_PER_RESTART;
         restart(&mut self.decoder, history, &mut self.buffer)
     }
 
@@ -103,6 +125,7 @@ impl Inflater {
             input = &input[progress.consumed..];
             is_full = progress.full;
             self.filled += progress.output.len();
+            self.restart_credit = self.restart_credit.saturating_add(progress.output.len());
             self.position = if progress.done { Position::AfterFinalBlock } else { Position::InStream };
             append(output, progress.output, is_full, max_bytes);
             if is_full {
@@ -114,6 +137,8 @@ impl Inflater {
 
     /// A final block does not end the message: later blocks may refer to the data before it (§7.2.3.5).
     fn continue_after_final_block(&mut self) -> Result<(), InflateError> {
+        let credit = self.restart_credit.checked_sub(BYTES_PER_RESTART);
+        self.restart_credit = credit.ok_or(InflateError::TooManyFinalBlocks)?;
         let window_bytes = self.window().len();
         self.buffer.copy_within(self.filled - window_bytes..self.filled, 0);
         self.filled = window_bytes;

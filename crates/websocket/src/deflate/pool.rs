@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::DeflateConfig;
 use super::deflater::Deflater;
-use super::inflater::{InflateError, Inflater};
+use super::inflater::Inflater;
 use super::quick::QuickDeflater;
 use crate::connection::Role;
 use crate::encoder::encode_frame;
@@ -146,16 +146,9 @@ impl DeflatePool {
         max_message_bytes: usize,
     ) -> Result<Vec<u8>, ProtocolError> {
         self.inflated_messages += 1;
-        let ratio_bytes = self.config.ratio_limit(message.len());
+        let (max_bytes, too_big) = self.config.inflation_limit(message.len(), max_message_bytes);
         let inflater = self.inflater.get_or_insert_with(Inflater::new);
-        let max_bytes = max_message_bytes.min(ratio_bytes);
         let inflated = inflater.begin(history).and_then(|()| inflater.inflate(message, true, max_bytes));
-        inflated.map_err(|error| match error {
-            InflateError::Invalid => ProtocolError::InvalidDeflate,
-            InflateError::TooBig if max_message_bytes <= ratio_bytes => {
-                ProtocolError::MessageTooBig { limit: max_message_bytes }
-            }
-            InflateError::TooBig => ProtocolError::RatioTooHigh { limit: self.config.max_ratio() },
-        })
+        inflated.map_err(|error| error.into_protocol_error(too_big))
     }
 }

@@ -4,7 +4,7 @@
 use alloc::vec::Vec;
 
 use super::contexts::remember;
-use super::inflater::{InflateError, Inflater};
+use super::inflater::Inflater;
 use super::{DeflateConfig, DeflatePool};
 use crate::error::ProtocolError;
 
@@ -35,17 +35,10 @@ impl InflateStream {
         config: &DeflateConfig,
     ) -> Result<Vec<u8>, ProtocolError> {
         self.deflated_bytes = self.deflated_bytes.saturating_add(part.len());
-        let ratio_bytes = config.ratio_limit(self.deflated_bytes);
-        let too_big = if max_message_bytes <= ratio_bytes {
-            ProtocolError::MessageTooBig { limit: max_message_bytes }
-        } else {
-            ProtocolError::RatioTooHigh { limit: config.max_ratio() }
-        };
-        let space = max_message_bytes.min(ratio_bytes).checked_sub(self.inflated_bytes).ok_or(too_big)?;
-        let inflated = self.inflater.inflate(part, is_final, space).map_err(|error| match error {
-            InflateError::Invalid => ProtocolError::InvalidDeflate,
-            InflateError::TooBig => too_big,
-        })?;
+        let (max_bytes, too_big) = config.inflation_limit(self.deflated_bytes, max_message_bytes);
+        let space = max_bytes.checked_sub(self.inflated_bytes).ok_or(too_big)?;
+        let inflated =
+            self.inflater.inflate(part, is_final, space).map_err(|error| error.into_protocol_error(too_big))?;
         self.inflated_bytes = self.inflated_bytes.saturating_add(inflated.len());
         Ok(inflated)
     }
