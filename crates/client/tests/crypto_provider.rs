@@ -3,9 +3,10 @@
 
 use std::sync::Arc;
 
+use rustls::crypto::ring::kx_group;
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::server::Acceptor;
-use rustls::{CipherSuite, SignatureScheme};
+use rustls::{CipherSuite, NamedGroup, SignatureScheme};
 use tokio::net::TcpListener;
 use tokio_rustls::LazyConfigAcceptor;
 use wingbeat_client::{ConnectOptions, DialOptions, TlsOptions, WebSocket};
