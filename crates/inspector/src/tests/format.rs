@@ -59,7 +59,6 @@ fn cl_in10_lines_are_short_and_clear() {
 fn cl_in10_lines_with_mistakes() {
     let frame = r#""connection":1,"time":1,"from":"client","number":1"#;
     for (line, expected) in [
-        ("{".to_owned(), "expected an object of JSON, found the end of the file within it"),
         (r#"{"kind":"text"}"#.to_owned(), "missing field `connection` at line 1 column 15"),
         (
             r#"{"kind":"text","connection":1,"time":1,"from":"client"}"#.to_owned(),

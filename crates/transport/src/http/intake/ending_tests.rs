@@ -195,9 +195,20 @@ async fn waiting_bodies_may_fill_a_connection_window_that_has_grown_beyond_that_
             case.finish(&mut client, index).await;
             client.respond(index).await;
         }
-        let body = client.uploads[12].body.take().unwrap().collect().await.unwrap();
-        assert_eq!(body.trailers().is_some(), matches!(end, End::OwnFrame(UploadEnd::Trailers)));
-        assert_eq!(body.to_bytes(), client.uploads[12].sent);
+        let mut body = client.uploads[12].body.take().unwrap();
+        let mut data = Vec::new();
+        let last = loop {
+            match body.frame().await {
+                Some(Ok(frame)) if frame.is_data() => data.extend(frame.into_data().unwrap()),
+                last => break last,
+            }
+        };
+        assert_eq!(data, client.uploads[12].sent);
+        match end {
+            End::OwnFrame(UploadEnd::Trailers) => assert!(last.unwrap().unwrap().is_trailers()),
+            End::OwnFrame(UploadEnd::Reset) => assert!(last.unwrap().is_err()),
+            _ => assert!(last.is_none()),
+        }
         client.leave().await;
     }
 }
