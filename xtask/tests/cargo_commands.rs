@@ -18,14 +18,15 @@ fn cargo_run_builds_only_what_the_chat_needs() {
 
 /// Otherwise `cargo test -p CRATE` would leave out the tests of a feature, without a word. The crate `wingbeat` is an
 /// exception, because its further features only re-export other crates. The code behind [`FUZZING`] has its tests in
-/// the package `wingbeat-fuzz`.
+/// the package `wingbeat-fuzz`. A TLS provider only selects a library, and has no tests of its own.
 #[test]
 fn the_tests_of_a_crate_turn_on_all_its_features() {
     for package in METADATA.packages.iter().filter(|package| *package.name != "wingbeat") {
         let itself = package.dependencies.iter().filter(|dependency| dependency.name == *package.name);
         let lists = itself.map(|dependency| &dependency.features).chain(package.features.get("default"));
         let enabled: Vec<_> = lists.flatten().collect();
-        for feature in package.features.keys().filter(|feature| *feature != "default" && *feature != FUZZING) {
+        let exempt = ["default", FUZZING, "aws-lc-rs", "ring"];
+        for feature in package.features.keys().filter(|feature| !exempt.contains(&feature.as_str())) {
             assert!(enabled.contains(&feature), "{} needs a dev-dependency on itself with {feature}", package.name);
         }
     }
