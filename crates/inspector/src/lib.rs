@@ -26,6 +26,9 @@ struct Readme;
 mod decode;
 mod faults;
 mod format;
+#[cfg(feature = "__fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 #[doc(hidden)]
 pub mod hooks;
 mod masking;

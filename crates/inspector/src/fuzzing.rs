@@ -1,9 +1,11 @@
 //! Checks the inspector's search for secrets. It changes only the bytes that it lists as masked, and its list survives
 //! an export.
 
-use wingbeat_inspector::RecorderOptions;
-use wingbeat_inspector::hooks::{Connection, Entry, Recorder, Side, Timestamp, ndjson};
 use wingbeat_websocket::{Opcode, RawFrame};
+
+use crate::format::ndjson;
+use crate::record::{Connection, Entry, Side, Timestamp};
+use crate::recorder::{Recorder, RecorderOptions};
 
 /// The input: the payload of a binary message.
 pub fn masking(data: &[u8]) {
