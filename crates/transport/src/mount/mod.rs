@@ -62,7 +62,7 @@ pub use wingbeat_websocket::handshake::Extension;
 /// impl Mount for EchoMount {
 ///     fn handle_request(&self, request: Request) -> Answer {
 ///         // A mount must check the origin itself.
-///         if !self.options.check_origin.allows(&request) {
+///         if !self.options.check_origin().allows(&request) {
 ///             return Answer::Respond(refuse(StatusCode::FORBIDDEN, "this origin may not connect"));
 ///         }
 ///         let accepted = Handshake::parse(&request.head)
