@@ -229,7 +229,7 @@ impl Socket {
     }
 
     /// Connects again after [`disconnect`](Self::disconnect), or after the server closed with code 1000 while
-    /// [`reconnects_after_normal_close`](ClientSocketOptions::reconnects_after_normal_close) is false. It also ends
+    /// [reconnecting](ClientSocketOptions::with_reconnects_after_normal_close) after it is turned off. It also ends
     /// the wait before a reconnect, even one for `Retry-After`. While the socket is opening or open, it does nothing.
     pub fn reconnect(&self) {
         self.0.inbox.send(DriverCommand::Connect);

@@ -11,7 +11,7 @@ pub enum SocketState {
     Open,
     /// The socket is disconnected and does not reconnect: you called [`disconnect`](crate::Socket::disconnect), or the
     /// server closed with code 1000 and
-    /// [`reconnects_after_normal_close`](crate::ClientSocketOptions::reconnects_after_normal_close) is false.
+    /// [reconnecting](crate::ClientSocketOptions::with_reconnects_after_normal_close) after it is turned off.
     Disconnected,
 }
 

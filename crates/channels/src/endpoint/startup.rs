@@ -80,8 +80,9 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         Ok(())
     }
 
-    /// Starts the workers without a listener, for use in a hyper or tower server; see [`Server::into_service`]. With
-    /// axum, use [`attach`](Self::attach). The returned [`Running`] shuts the workers and their connections down.
+    /// Starts the workers without a listener, for use in a hyper or tower server; see
+    /// [`Server::into_service`](wingbeat_transport::Server::into_service). With axum, use [`attach`](Self::attach). The
+    /// returned [`Running`] shuts the workers and their connections down.
     ///
     /// Without a drain, the workers end with your tokio runtime, and rooms get 1 s to save. A result of
     /// [`handle`](Self::handle) that outlives the runtime keeps them running, and so do its clones and subscriptions.

@@ -77,7 +77,7 @@ use wingbeat_phoenix::Topic;
 pub const PRESENCE_STATE: &str = "presence_state";
 /// The event with changed presences, for all clients in a topic.
 pub const PRESENCE_DIFF: &str = "presence_diff";
-/// The event with the number of presences, if they are [only counted](PresenceMode::CountOnly).
+/// The event with the number of presences, if they are [only counted](PresenceOptions::count_only).
 pub const PRESENCE_COUNT: &str = "presence_count";
 
 /// How presence works in the topics of a pattern ([`Endpoint::with_presence`](crate::Endpoint::with_presence)).

@@ -227,7 +227,7 @@ pub enum ResponseError {
     #[error("the server chose a subprotocol that was not offered (RFC 6455 §4.1)")]
     Subprotocol,
     /// The server chose no subprotocol, but
-    /// [`ClientOptions::requires_subprotocol`](super::ClientOptions::requires_subprotocol) is set.
+    /// the client [requires one](super::ClientOptions::with_requires_subprotocol).
     #[error("the server chose none of the subprotocols")]
     NoSubprotocol,
 }
