@@ -108,7 +108,7 @@ impl Inbound {
             // A bundle has no removal: the only batches with logouts are revocations, which go through the shared log.
             for message in messages {
                 let payload = Payload::Json(message.payload);
-                broadcasts.push(self.broadcast(&envelope, message.topic, &message.event, payload));
+                broadcasts.push(self.new_broadcast(&envelope, message.topic, &message.event, payload));
             }
             return Ok(());
         }
@@ -122,18 +122,18 @@ impl Inbound {
             // Deliver the earlier broadcasts first, in an event of their own. They cannot share an event with the
             // removal, because a full inbox refuses broadcasts but accepts removals.
             let earlier = self.local.fan_out_all(std::mem::take(broadcasts));
-            if self.nodes.catch_up.handle_removal(envelope.origin(), &removal) {
+            if self.nodes.catch_up.record_removal(envelope.origin(), &removal) {
                 self.local.remove(&removal, payload, None)?;
             }
             return Ok(earlier?);
         }
-        broadcasts.push(self.broadcast(&envelope, topic, envelope.event(), payload));
+        broadcasts.push(self.new_broadcast(&envelope, topic, envelope.event(), payload));
         Ok(())
     }
 
     /// Creates the `Broadcast` for a message that has come in `envelope`. If a history of this node should have kept
     /// the message, records a gap.
-    fn broadcast(&self, envelope: &Envelope, topic: Topic, event: &str, payload: Payload) -> Broadcast {
+    fn new_broadcast(&self, envelope: &Envelope, topic: Topic, event: &str, payload: Payload) -> Broadcast {
         self.nodes.handle_broadcast(envelope.origin(), &topic, event);
         self.local.new_broadcast(topic, event, payload, None)
     }

@@ -118,7 +118,14 @@ pub(crate) fn sockets(id: &Topic, registry: &Registry) -> Vec<ConnectionId> {
 }
 
 /// Kicks the sockets with this `id` from `topic`. The node has learnt of the kick at `time`.
-pub(crate) fn kick(id: &Topic, topic: &Topic, time: u64, cause: RemovalCause, registry: &Registry, turn: &mut Turn) {
+pub(crate) fn stop_broadcasts(
+    id: &Topic,
+    topic: &Topic,
+    time: u64,
+    cause: RemovalCause,
+    registry: &Registry,
+    turn: &mut Turn,
+) {
     for connection in sockets(id, registry) {
         // Stop the broadcasts to the channel now: more may be delivered before the handler gets the `Kick` command.
         registry.mute(topic, connection);
@@ -137,13 +144,13 @@ fn send(broadcast: &Broadcast, members: &TopicMembers, is_direct: impl Fn(&Membe
                 && Some(member.id) != except
                 && is_direct(member)
         };
-        send_to(broadcast, serializer, || members.iter().filter(wants).map(|member| member.id.connection), turn);
+        send_encoded(broadcast, serializer, || members.iter().filter(wants).map(|member| member.id.connection), turn);
     }
 }
 
 /// Sends `broadcast` to the connections that `ids` returns, which must all use `serializer`. Encodes nothing if there
 /// are none.
-pub(crate) fn send_to<I>(broadcast: &Broadcast, serializer: SerializerId, ids: impl Fn() -> I, turn: &mut Turn)
+pub(crate) fn send_encoded<I>(broadcast: &Broadcast, serializer: SerializerId, ids: impl Fn() -> I, turn: &mut Turn)
 where
     I: Iterator<Item = ConnectionId>,
 {

@@ -26,13 +26,13 @@ impl Removal {
     pub(crate) fn of(id: &Topic, event: &str, payload: &Payload) -> Option<Self> {
         match event {
             events::DISCONNECT => Some(Self { id: id.clone(), topic: None }),
-            events::KICK => Self::kick(id, payload),
+            events::KICK => Self::parse_kick(id, payload),
             _ => None,
         }
     }
 
     #[cold]
-    fn kick(id: &Topic, payload: &Payload) -> Option<Self> {
+    fn parse_kick(id: &Topic, payload: &Payload) -> Option<Self> {
         let KickPayload { topic } = payload.parse().ok()?;
         Some(Self { id: id.clone(), topic: Some(topic.into()) })
     }

@@ -36,7 +36,7 @@ impl OpenSocket<'_> {
         let Some(id) = self.client.id.as_deref() else { return };
         match self.client.mounted.removals.check_login(id, at, &self.client.checked) {
             Ok(()) => {}
-            Err(StaleLogin::LoggedOut) => self.log_out(RemovalCause::Request, cx),
+            Err(StaleLogin::LoggedOut) => self.handle_logout(RemovalCause::Request, cx),
             Err(StaleLogin::Unknown) => self.handle_fallen_behind(cx),
         }
     }
@@ -74,6 +74,6 @@ impl OpenSocket<'_> {
             self.client.checked.advance(time);
         }
         self.removal_cause = cause;
-        self.kick(topic, cx);
+        self.end_kicked_channel(topic, cx);
     }
 }

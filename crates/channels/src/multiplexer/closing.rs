@@ -41,7 +41,7 @@ impl OpenSocket<'_> {
         self.disconnect(CloseCode::TRY_AGAIN_LATER, "node fell behind", cx);
     }
 
-    pub(super) fn log_out(&mut self, cause: RemovalCause, cx: &mut transport::Context<'_>) {
+    pub(super) fn handle_logout(&mut self, cause: RemovalCause, cx: &mut transport::Context<'_>) {
         self.disconnect_for(story::logout_reason(cause), CloseCode::GOING_AWAY, "", cx);
     }
 

@@ -80,7 +80,7 @@ impl OpenSocket<'_> {
 
     /// Ends the client's channel in `topic`. Later messages are handled as for any topic without a channel, so the
     /// client may join again.
-    pub(super) fn kick(&mut self, topic: &Topic, cx: &mut transport::Context<'_>) {
+    pub(super) fn end_kicked_channel(&mut self, topic: &Topic, cx: &mut transport::Context<'_>) {
         let Some(index) = self.slots.find(topic) else { return };
         match self.slots.take(index) {
             SlotStage::Idle(join, actor) => self.close(index, &join, actor, &Reason::Kicked, cx),

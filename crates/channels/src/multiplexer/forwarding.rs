@@ -68,7 +68,7 @@ impl OpenSocket<'_> {
             return;
         }
         let message = message.to_message(self.socket.unscope(topic));
-        let Some(index) = self.slots.find(topic) else { return self.handle(&message, PayloadCheck::Valid, cx) };
+        let Some(index) = self.slots.find(topic) else { return self.handle_checked(&message, PayloadCheck::Valid, cx) };
         match self.slots.take(index) {
             SlotStage::Idle(join, actor) => {
                 let activation = actor.handle_forwarded(&message, outcome);

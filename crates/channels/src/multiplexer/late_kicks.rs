@@ -27,7 +27,7 @@ impl OpenSocket<'_> {
             _ => false,
         };
         if self.slots.find(&topic).is_some_and(|index| !is_ending(&self.slots[index].stage)) {
-            return self.kick(&topic, cx);
+            return self.end_kicked_channel(&topic, cx);
         }
 
         // The client has no channel that the kick could end, so keep the kick for its next join.

@@ -318,7 +318,7 @@ impl OpenSocket<'_> {
             SocketCommand::LateKick(topic) => self.handle_late_kick(topic, cx),
             SocketCommand::Disconnect(cause) => {
                 self.client.logged_out.store(true, Ordering::Relaxed);
-                self.log_out(cause, cx);
+                self.handle_logout(cause, cx);
             }
             SocketCommand::FallenBehind => self.handle_fallen_behind(cx),
             SocketCommand::Describe(question) if cx.is_open() => question.answer(|| self.describe(cx)),

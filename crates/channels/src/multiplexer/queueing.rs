@@ -86,7 +86,7 @@ impl OpenSocket<'_> {
             }
             match mailbox.pop() {
                 Some(MailboxItem::Message(message)) => {
-                    self.handle(&message.to_message(self.socket.unscope(topic)), PayloadCheck::Valid, cx);
+                    self.handle_checked(&message.to_message(self.socket.unscope(topic)), PayloadCheck::Valid, cx);
                 }
                 Some(MailboxItem::Notification(instance, notification)) => self.notify(instance, notification, cx),
                 None => {}

@@ -45,7 +45,7 @@ impl OpenSocket<'_> {
             }
             let admission = self.admit(&message, cx);
             if admission == Admission::Admitted {
-                self.handle(&message, check, cx);
+                self.handle_checked(&message, check, cx);
                 self.apply_backpressure_if_large(message.len(), cx);
             }
             Ok::<_, DecodeError>(admission)

@@ -80,7 +80,12 @@ impl OpenSocket<'_> {
     }
 
     /// Routes a message whose payload is valid, and carries out the result.
-    pub(super) fn handle(&mut self, message: &Message<'_>, check: PayloadCheck, cx: &mut transport::Context<'_>) {
+    pub(super) fn handle_checked(
+        &mut self,
+        message: &Message<'_>,
+        check: PayloadCheck,
+        cx: &mut transport::Context<'_>,
+    ) {
         let event = message.event.as_str();
         let mut route = self.route(message.topic.as_str(), event, &message.join_ref);
         if let MessageRoute::Answer(index) = route

@@ -43,7 +43,7 @@ impl PubSub {
 
         // Other nodes get the removal even if a local worker failed.
         let removed = self.local.remove(removal, payload.clone(), except);
-        let sent_to_nodes = cluster.send_removal(removal, payload.borrow());
+        let sent_to_nodes = cluster.publish_removal(removal, payload.borrow());
         let sent_to_phoenix = match removal.topic {
             None => cluster.forward(&removal.id, removal.event(), payload.borrow()),
             // Phoenix has no kicks.

@@ -101,7 +101,7 @@ impl Deliveries {
         let PostedRemoval { broadcast, topic, time, cause, .. } = removal;
         let id = broadcast.topic();
         if let Some(topic) = topic {
-            return fastlane::kick(id, topic, *time, *cause, &self.registry, turn);
+            return fastlane::stop_broadcasts(id, topic, *time, *cause, &self.registry, turn);
         }
         fastlane::send_to_members(broadcast, &self.registry, turn);
         fastlane::close_sockets(id, *cause, &self.registry, turn);

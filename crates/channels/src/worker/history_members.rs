@@ -23,7 +23,7 @@ pub(super) struct HistoryMembers<'a> {
 impl MemberSink for HistoryMembers<'_> {
     fn send(&mut self, broadcast: &Broadcast, excluded: Option<&Excluded<'_>>) -> Vec<Member> {
         let registry = self.registry;
-        let congested = registry.visit(broadcast.topic(), |members| self.send_to(members, broadcast, excluded));
+        let congested = registry.visit(broadcast.topic(), |members| self.send_in_order(members, broadcast, excluded));
         if let Some(cause) = broadcast.logout_in_log() {
             fastlane::close_sockets(broadcast.topic(), cause, registry, self.turn);
         }
@@ -73,7 +73,7 @@ impl HistoryMembers<'_> {
     ///
     /// A route may drop broadcasts for slow clients. But a client that gets positions must not miss a message, because
     /// a later position would hide the loss.
-    fn send_to(
+    fn send_in_order(
         &mut self,
         members: &delivery::TopicMembers,
         broadcast: &Broadcast,

@@ -122,7 +122,7 @@ impl LocalDelivery {
         let address = |broadcast: Broadcast| (self.context.interests.workers(broadcast.topic()), broadcast);
         let broadcasts: Arc<[_]> = broadcasts.into_iter().map(address).collect();
         let to = broadcasts.iter().fold(WorkerSet::NONE, |all, (to, _)| all | *to);
-        self.post_to(to, || WorkerEvent::Inbound(broadcasts.clone()))
+        self.post_if_started(to, || WorkerEvent::Inbound(broadcasts.clone()))
     }
 
     /// Carries out a logout or a kick on this node. The tasks that subscribe to the user's id get it as a broadcast
@@ -157,7 +157,7 @@ impl LocalDelivery {
             time,
             _bytes: bytes,
         });
-        self.post_to(self.context.interests.workers(&removal.id), || WorkerEvent::Removal(posted.clone()))
+        self.post_if_started(self.context.interests.workers(&removal.id), || WorkerEvent::Removal(posted.clone()))
     }
 
     /// Waits until the workers with sockets of these `ids` have handled all earlier events, such as their removal.
@@ -194,7 +194,7 @@ impl LocalDelivery {
     }
 
     #[inline]
-    pub(super) fn post_to(&self, to: WorkerSet, event: impl Fn() -> WorkerEvent) -> Result<(), SendError> {
+    pub(super) fn post_if_started(&self, to: WorkerSet, event: impl Fn() -> WorkerEvent) -> Result<(), SendError> {
         self.poster.get().map_or(Ok(()), |poster| poster.post_to(to, event))
     }
 

@@ -144,7 +144,7 @@ impl Recipient {
         if let Some(member) = registry.member(topic, index).filter(|member| member.id == *id)
             && registry.hears(member.lane, broadcast.event())
         {
-            fastlane::send_to(broadcast, member.serializer, || [id.connection].into_iter(), turn);
+            fastlane::send_encoded(broadcast, member.serializer, || [id.connection].into_iter(), turn);
         }
     }
 

@@ -30,7 +30,7 @@ pub(crate) async fn count_topics(local: &LocalDelivery) -> Vec<TopicCount> {
     let mut counts: Vec<_> = of_tasks.map(|(topic, subscriptions)| (topic, 0, subscriptions)).collect();
     let (sender, mut answers) = mpsc::unbounded_channel();
     // A worker that has ended drops its sender, so the loop below ends in any case.
-    let _ = local.post_to(WorkerSet::ALL, move || WorkerEvent::Count(sender.clone()));
+    let _ = local.post_if_started(WorkerSet::ALL, move || WorkerEvent::Count(sender.clone()));
     while let Some(answer) = answers.recv().await {
         counts.extend(answer);
     }

@@ -63,7 +63,7 @@ impl EventLoop {
 
         let ReadOutcome { count, is_drained } = input;
         if is_payload {
-            self.take_payload(index, count);
+            self.pass_on_payload(index, count);
         } else {
             self.take_shared_input(index, kept + count);
         }
@@ -75,7 +75,7 @@ impl EventLoop {
 
     /// Handles `bytes` that were read directly into the memory of a large message.
     #[inline]
-    fn take_payload(&mut self, index: u32, bytes: usize) {
+    fn pass_on_payload(&mut self, index: u32, bytes: usize) {
         if let Some(mut cx) = self.turn.context(index) {
             cx.take_payload(bytes);
         }
@@ -86,7 +86,7 @@ impl EventLoop {
     #[inline]
     fn take_shared_input(&mut self, index: u32, bytes: usize) {
         let mut buffer = std::mem::take(&mut self.buffer);
-        let used = self.take_input(index, &mut buffer[..bytes]);
+        let used = self.pass_on_input(index, &mut buffer[..bytes]);
         self.keep_input(index, &buffer[used..bytes]);
         self.buffer = buffer;
     }
@@ -119,13 +119,13 @@ impl EventLoop {
         if connection.left_over && connection.may_read() {
             connection.left_over = false;
             let mut rest = std::mem::take(&mut connection.rest);
-            let used = self.take_input(index, &mut rest);
+            let used = self.pass_on_input(index, &mut rest);
             self.keep_input(index, &rest[used..]);
         }
     }
 
     /// Handles as much of `input` as possible now. Returns the number of bytes used.
-    fn take_input(&mut self, index: u32, input: &mut [u8]) -> usize {
+    fn pass_on_input(&mut self, index: u32, input: &mut [u8]) -> usize {
         let mut used = 0;
         self.turn.state.watcher.begin_input();
         while used < input.len()

@@ -84,7 +84,7 @@ impl CatchUp {
 
     /// Records a removal from another node. `origin` is the field of its envelope that holds the removal's id. Returns
     /// `false` if this node has received the removal before, or has made it.
-    pub(super) fn handle_removal(&self, origin: &str, removal: &Removal) -> bool {
+    pub(super) fn record_removal(&self, origin: &str, removal: &Removal) -> bool {
         // Removals from `direct_broadcast` have no id in their origin, so they always count as new.
         let Some(label) = RemovalId::from_origin(origin) else { return true };
         label.run != self.run && self.update_journal(|journal, now| journal.add(label, removal, now))
@@ -145,7 +145,7 @@ impl Cluster {
 
     /// Sends a removal to all nodes. Even a node without sockets of this id needs it, because such a socket may be
     /// connecting.
-    pub(crate) fn send_removal(&self, removal: &Removal, payload: PayloadRef<'_>) -> Result<(), AdapterError> {
+    pub(crate) fn publish_removal(&self, removal: &Removal, payload: PayloadRef<'_>) -> Result<(), AdapterError> {
         let adapter = self.adapter();
         let catch_up = &self.nodes().catch_up;
         let _sending = catch_up.sending.lock();
