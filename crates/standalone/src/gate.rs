@@ -88,7 +88,6 @@ impl AccessRules {
         let stale = candidates.find(|(_, claims)| self.rights(topic, [*claims, None]).join);
         let why = match &obstacle {
             _ if is_reserved(topic) => "the server reserves this topic",
-            // Released clients recognize this reason by its end, "revoked for this topic".
             _ if stale.is_some() => "the token is revoked for this topic",
             Some(obstacle) => obstacle,
             None if tokens.iter().all(Option::is_none) => "the topic is not public, and the client has no token",

@@ -138,8 +138,8 @@ async fn check_enforcement(handle: &EndpointHandle) -> Result<(), ApiFailure> {
     let unable = cluster.other_nodes(|node| !node.enforces_topic_revocations).await;
     let Some(node) = unable.ok_or_else(ApiFailure::unknown_nodes)?.pop() else { return Ok(()) };
     Err(ApiFailure::unavailable(format!(
-        "nothing was revoked: the node {node:?} cannot revoke tokens for one topic, because it runs an earlier \
-         release, has --revoke-for off, or is no standalone server; replace it, or revoke without a topic"
+        "nothing was revoked: the node {node:?} cannot revoke tokens for one topic, because it has \
+         --revoke-for off or is no standalone server; replace it, or revoke without a topic"
     )))
 }
 

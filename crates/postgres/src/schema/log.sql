@@ -125,7 +125,7 @@ BEGIN
   END LOOP;
 END $$;
 
--- For nodes of version 1.
+-- No node calls this. Removing it would change the stored schema, and so needs a new version.
 CREATE OR REPLACE FUNCTION wingbeat.read_entries(_run timestamptz, _deadline timestamptz, _after bigint, _after_at timestamptz)
 RETURNS TABLE (number bigint, id bigint, added_at timestamptz, kind integer, body bytea) STABLE LANGUAGE plpgsql AS $$
 BEGIN

@@ -178,7 +178,7 @@ BEGIN
   COMMIT;
 END $$;
 
--- For nodes of version 1. They call it again while `next_id` is not NULL.
+-- No node calls this. Removing it would change the stored schema, and so needs a new version.
 CREATE OR REPLACE FUNCTION wingbeat.move_messages(
   _run timestamptz, _deadline timestamptz, _max_age_ms bigint, _max_bytes bigint, _id bigint, _seen text, _from_id bigint,
   OUT snapshot text, OUT next_id bigint, OUT last_entry bigint

@@ -52,7 +52,7 @@ BEGIN
 END $$;
 
 -- All that an idle node asks. Returns its next packets, up to a little over 512 KiB; the end of the log; and whether the
--- outbox has messages to move. `_seen` and `snapshot` are for nodes of version 1.
+-- outbox has messages to move. `_seen` and `snapshot` are unused, but belong to the stored signature.
 CREATE OR REPLACE FUNCTION wingbeat.poll(
   _run timestamptz, _deadline timestamptz, _node bytea, _after bigint, _seen text,
   OUT bodies bytea[], OUT read_up_to bigint, OUT last_packet bigint, OUT missed bigint,
