@@ -6,6 +6,9 @@ use std::str::FromStr;
 
 use ipnet::IpNet;
 
+/// The bits of `::ffff:0:0/96`, with which each IPv4-mapped address begins.
+const MAPPED_PREFIX_BITS: u8 = 96;
+
 /// A network such as `10.0.0.0/8`, `fd00::/8` or the single address `127.0.0.1`.
 ///
 /// ```
@@ -45,7 +48,14 @@ impl FromStr for Network {
         if let Ok(address) = text.parse::<IpAddr>() {
             return Ok(address.into());
         }
-        text.parse().map(Self).map_err(|_| NetworkError(text.to_owned()))
+        let network: IpNet = text.parse().map_err(|_| NetworkError(text.to_owned()))?;
+        // Peers are compared by their IPv4 address, so a network of IPv4-mapped addresses must become one of IPv4.
+        match (network, network.addr().to_canonical()) {
+            (IpNet::V6(_), address @ IpAddr::V4(_)) if network.prefix_len() >= MAPPED_PREFIX_BITS => {
+                Ok(Self(IpNet::new_assert(address, network.prefix_len() - MAPPED_PREFIX_BITS)))
+            }
+            _ => Ok(Self(network)),
+        }
     }
 }
 
@@ -92,6 +102,10 @@ mod tests {
         check("::1", &["::1"], &["::2"]);
         check("10.1.2.3/8", &["10.0.0.1"], &["11.1.2.3"]);
         check("::ffff:10.0.0.1", &["10.0.0.1", "::ffff:10.0.0.1"], &["10.0.0.2"]);
+        check("::ffff:10.0.0.1/128", &["10.0.0.1", "::ffff:10.0.0.1"], &["10.0.0.2"]);
+        check("::ffff:10.0.0.0/104", &["10.255.0.1", "::ffff:10.1.1.1"], &["11.0.0.1", "::1"]);
+        check("::ffff:0.0.0.0/96", &["1.2.3.4"], &["::1"]);
+        check("::ffff:0.0.0.0/95", &["::fffe:0:1"], &["1.2.3.4"]);
         assert_eq!(Network::loopback().map(|network| network.to_string()), ["127.0.0.0/8", "::1/128"]);
     }
 
