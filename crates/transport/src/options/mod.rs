@@ -53,7 +53,7 @@ pub struct SocketOptions {
     pub(crate) drainer: Option<Arc<dyn Drainer>>,
     queue_limit: QueueLimit,
     pub(crate) pings: Pings,
-    pub(crate) close_timeout: CloseTimeout,
+    pub(crate) close_timeout: Duration,
     pub(crate) is_for_channels: bool,
     pub(crate) reads_during_bursts: bool,
 }
@@ -79,27 +79,7 @@ pub(crate) enum Pings {
     Off,
 }
 
-/// How long the peer may take to answer the server's Close.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum CloseTimeout {
-    /// After an orderly close, as long as the peer shows signs of life. Otherwise `DEFAULT_CLOSE_TIMEOUT`.
-    Adaptive,
-    /// This time, however the connection closes.
-    Fixed(Duration),
-}
-
-impl CloseTimeout {
-    /// The time between two checks of a closing connection.
-    pub(crate) fn period(self) -> Duration {
-        match self {
-            Self::Adaptive => DEFAULT_CLOSE_TIMEOUT,
-            Self::Fixed(timeout) => timeout,
-        }
-    }
-}
-
 pub(crate) const DEFAULT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-const DEFAULT_CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// 16 MiB of payloads, plus space for the topic, event and frame header around each, and for other messages that are
 /// sent meanwhile.
 const DEFAULT_BURST_BYTES: usize = 24 << 20;
@@ -130,7 +110,7 @@ impl Default for SocketOptions {
             drainer: None,
             queue_limit: QueueLimit::Soft,
             pings: Pings::BeforeIdleTimeout,
-            close_timeout: CloseTimeout::Adaptive,
+            close_timeout: Duration::from_secs(5),
             is_for_channels: false,
             reads_during_bursts: false,
         }
@@ -171,21 +151,6 @@ impl SocketOptions {
     #[must_use]
     pub fn with_keep_alive(self, keep_alive: impl Into<Option<KeepAlive>>) -> Self {
         Self { pings: keep_alive.into().map_or(Pings::Off, Pings::KeepAlive), ..self }
-    }
-
-    /// Sets one time in which the peer must answer the server's Close, and close the TCP connection after it, however
-    /// the connection closes. Beyond it the server drops the socket. The time starts again whenever the peer reads some
-    /// of the data before the Close. A peer that reads nothing is dropped after twice the time at the latest.
-    ///
-    /// By default, the time depends on the close. After a close with 1000 and after the peer's own Close, the server
-    /// waits as long as the default [idle timeout](Self::with_idle_timeout) allows, so a slow reader gets all data
-    /// before the Close. After any other close, it waits for 5 s.
-    ///
-    /// After your own close with any code, the handler gets the peer's messages for at most this time, or 5 s by
-    /// default.
-    #[must_use]
-    pub fn with_close_timeout(self, close_timeout: Duration) -> Self {
-        Self { close_timeout: CloseTimeout::Fixed(close_timeout), ..self }
     }
 
     /// Sets a hard limit on a connection's output queue, in bytes of memory and in messages.
@@ -251,6 +216,16 @@ impl SocketOptions {
         fn with_message_timeout(message_timeout: impl Into<Option<Duration>>);
         /// Sets how much the peer may send. Default: no limit. [`RateLimit::default`] suits a public server.
         fn with_rate_limit(rate_limit: RateLimit);
+        /// Sets how long the peer may take to answer the server's Close, and to close the TCP connection after it.
+        /// Default: 5 s. After that, the server drops the socket. The time starts again whenever the peer reads some of
+        /// the data before the Close. A peer that reads nothing is dropped after twice the time at the latest.
+        ///
+        /// After a close with 1000 and after the peer's own Close, the server also waits as long as the default
+        /// [idle timeout](Self::with_idle_timeout) allows, so that a slow reader gets all data before the Close. The
+        /// [delivery timeout](Self::with_delivery_timeout) limits that wait.
+        ///
+        /// After your own close with any code, the handler gets the peer's messages for at most this time.
+        fn with_close_timeout(close_timeout: Duration);
         /// Sets how long a peer that keeps reading may take to read all data before the Close; `None` for no limit.
         /// Default: 10 min, counted from the first restart of the [close timeout](Self::with_close_timeout). After
         /// that, the server drops the socket and the unsent data.

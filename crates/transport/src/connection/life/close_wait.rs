@@ -14,7 +14,7 @@ use super::phase::{Ending, OutputState};
 use super::{Action, EndAction, Life, LifeMut, PauseReason, PeerProgress, Phase, Queues, Recipient};
 use crate::closed::{Cause, EndLimit};
 use crate::connection::deadlines::{NEVER, PackedTick, Tick, ticks};
-use crate::options::{CloseTimeout, DEFAULT_IDLE_TIMEOUT};
+use crate::options::DEFAULT_IDLE_TIMEOUT;
 
 /// How long a shutdown waits for a peer to close its TCP connection, unless the peer still reads. It is shorter than
 /// the close timeout, because a silent peer has already used up one close timeout by not answering the server's Close.
@@ -33,8 +33,7 @@ pub(crate) enum CloseStyle {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CloseWait {
     /// For a peer that is not dead, until its system has acknowledged the FIN. This follows the peer's own Close, and
-    /// an [orderly](CloseStyle) one of the application. It needs `CloseTimeout::Adaptive`, and ends when a shutdown
-    /// begins.
+    /// an [orderly](CloseStyle) one of the application. It ends when a shutdown begins.
     Patient,
     /// For a peer that is reading, and for the application to take the rest of the input. This follows a shutdown and
     /// a loss of the output, which are not meant to stop the peer.
@@ -133,7 +132,7 @@ impl LifeMut<'_> {
         queues: &Queues,
         peer: &PeerProgress,
     ) -> WaitVerdict {
-        let timeout = self.options.close_timeout.period();
+        let timeout = self.options.close_timeout;
         let is_delivered = ending.output == OutputState::Shut && peer.sent.unacknowledged == 0;
         match wait {
             CloseWait::Patient if is_delivered => WaitVerdict::Stop,
@@ -166,8 +165,8 @@ impl LifeMut<'_> {
     /// The time until the first check in the phase `Lingering`.
     pub(super) fn linger_time(&self, cause: Cause) -> Duration {
         match cause {
-            Cause::Shutdown => self.options.close_timeout.period().min(SHUTDOWN_LINGER),
-            _ => self.options.close_timeout.period(),
+            Cause::Shutdown => self.options.close_timeout.min(SHUTDOWN_LINGER),
+            _ => self.options.close_timeout,
         }
     }
 
@@ -175,7 +174,7 @@ impl LifeMut<'_> {
     /// rules for these messages.
     pub(super) fn limit_late_input(&mut self) {
         if !self.options.is_for_channels {
-            let until = self.after(self.options.close_timeout.period());
+            let until = self.after(self.options.close_timeout);
             self.life.timers_mut().input_until.get_or_insert(PackedTick::new(until));
         }
     }
@@ -191,7 +190,7 @@ impl LifeMut<'_> {
     pub(super) fn prolong_closing(&mut self) {
         let latest = self.options.delivery_timeout.map_or(NEVER, |timeout| self.after(timeout));
         let delivered_by = self.life.timers_mut().delivered_by.get_or_insert(PackedTick::new(latest)).get();
-        self.check_close_at(self.after(self.options.close_timeout.period()).min(delivered_by));
+        self.check_close_at(self.after(self.options.close_timeout).min(delivered_by));
     }
 
     /// Whether the delivery timeout has started, and is not over yet.
@@ -208,8 +207,7 @@ impl LifeMut<'_> {
             Cause::Local => ending.sent == Some(CloseCode::NORMAL) || self.life.close_style == CloseStyle::Axum,
             _ => false,
         };
-        let has_time = self.options.close_timeout == CloseTimeout::Adaptive && !self.is_shutting_down;
-        if is_orderly && has_time && ending.output != OutputState::Lost {
+        if is_orderly && !self.is_shutting_down && ending.output != OutputState::Lost {
             CloseWait::Patient
         } else if ending.cause == Cause::Shutdown || ending.is_cut_off() {
             CloseWait::ForInput

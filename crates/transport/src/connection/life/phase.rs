@@ -309,6 +309,6 @@ impl LifeMut<'_> {
         self.end_rate_pause();
         self.life.forget_drain();
         self.release_end();
-        self.check_close_after(self.options.close_timeout.period());
+        self.check_close_after(self.options.close_timeout);
     }
 }
