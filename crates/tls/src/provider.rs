@@ -2,9 +2,9 @@
 
 use std::sync::{Arc, LazyLock};
 
+use rustls::Error;
 use rustls::crypto::CryptoProvider;
 use rustls::server::ProducesTickets;
-use rustls::{Error, NamedGroup};
 
 const NO_PROVIDER: &str = "TLS needs a crypto provider: enable Wingbeat's `aws-lc-rs` or `ring` feature, or install a \
                            default rustls CryptoProvider";
@@ -31,9 +31,10 @@ pub(crate) static BUILT_IN: LazyLock<Option<Arc<CryptoProvider>>> =
     LazyLock::new(|| LIBRARY.map(|library| Arc::new((library.provider)())));
 
 /// A client sends a key for its first classical group. Servers expect X25519, and P-384 is several times slower.
+#[cfg(any(feature = "outgoing", test))]
 pub(crate) fn with_p384_last(provider: &CryptoProvider) -> CryptoProvider {
     let mut provider = provider.clone();
-    provider.kx_groups.sort_by_key(|group| group.name() == NamedGroup::secp384r1);
+    provider.kx_groups.sort_by_key(|group| group.name() == rustls::NamedGroup::secp384r1);
     provider
 }
 
