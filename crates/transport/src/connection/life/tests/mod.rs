@@ -76,7 +76,8 @@ const TABLE: &[(Start, &[Event], &str)] = &[
     (OpenWithKeepAlive, &[Silence], "30 s: Ping; 50 s: Close 1001, end(Idle 1006 idle_timeout); 55 s: drop"),
     (OpenWithKeepAlive, &[LostLink], "50 s: Close 1001, end(Idle 1006 idle_timeout); 55 s: drop"),
     (OpenWithKeepAlive, &[SlowReader], ""),
-    (OpenWithCloseTimeout, &[Close(1000)], "0 s: Close 1000; 20 s: end(Local 1006 close_timeout); 40 s: drop"),
+    (OpenWithCloseTimeout, &[Close(1000)], "0 s: Close 1000; 60 s: end(Local 1006 idle_timeout); 80 s: drop"),
+    (OpenWithCloseTimeout, &[Close(4000)], "0 s: Close 4000; 20 s: end(Local 1006 close_timeout); 40 s: drop"),
     (OpenWithRateLimit(RateLimitAction::Close), &[Message], "0 s: warn, Close 1008, end(Protocol 1008 rate); 5 s: drop"),
     // The end of one pause does not end another.
     (OpenWithRateLimit(RateLimitAction::Pause), &[Message, Pause, PeerClose, Resume],
