@@ -41,15 +41,21 @@ fn compare(listed: &BTreeSet<String>, found: &BTreeSet<String>) -> Result<(), Fa
     Err(Failure(format!("{changes}The public API has changed. Run `cargo xtask public-api`, and commit {LISTING}")))
 }
 
-/// One line for each module, item, member and re-export: its path, and then its kind.
+/// One line for each module, item, member and re-export: its path, and then its kind. If an item has several paths, only
+/// one of them lists its members.
 fn lines(pages: &[Page]) -> BTreeSet<String> {
+    let mut pages = Vec::from_iter(pages);
+    // The crate `wingbeat` comes last, because it only re-exports.
+    pages.sort_by_key(|page| (page.path.starts_with("wingbeat::"), page.path.len(), &page.path));
     let mut lines = BTreeSet::new();
+    let mut listed = BTreeSet::new();
     for page in pages {
         let Page { kind, path, html } = page;
         lines.insert(format!("{path} {kind}"));
         let end = FOREIGN_SECTIONS.iter().filter_map(|section| html.find(&format!(" id=\"{section}"))).min();
-        for (kind, name) in api_docs::members(&html[..end.unwrap_or(html.len())]) {
-            lines.insert(format!("{path}::{name} {kind}"));
+        let members = BTreeSet::from_iter(api_docs::members(&html[..end.unwrap_or(html.len())]));
+        if listed.insert((path.rsplit("::").next(), members.clone())) {
+            lines.extend(members.iter().map(|(kind, name)| format!("{path}::{name} {kind}")));
         }
         lines.extend(page.reexports().map(|(name, _)| format!("{path}::{name} use")));
     }
@@ -69,6 +75,13 @@ mod tests {
         let html = r#"<p id="structfield.c"><p id="errors"><p id="method.d"><p id="method.d-1">
             <h2 id="trait-implementations"><p id="method.clone">"#;
         assert_eq!(Vec::from_iter(listing(html)), ["a::B struct", "a::B::c field", "a::B::d fn"]);
+    }
+
+    #[test]
+    fn an_item_with_two_paths_lists_its_members_once() {
+        let page = |path: &str| Page { kind: "struct".into(), path: path.into(), html: r#"<p id="method.c">"#.into() };
+        let listed = lines(&[page("wingbeat::B"), page("wingbeat_a::B")]);
+        assert_eq!(Vec::from_iter(listed), ["wingbeat::B struct", "wingbeat_a::B struct", "wingbeat_a::B::c fn"]);
     }
 
     #[test]
