@@ -1,7 +1,9 @@
 //! The limits for JSON that the server passes on to clients.
 
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
+
+use serde_json::value::RawValue;
 
 use crate::reading::from_json;
 use crate::scan::scan_json;
@@ -21,15 +23,16 @@ pub enum PayloadCheck {
 /// Checks that every client can read `json`, which must be valid.
 ///
 /// # Errors
-/// It is nested too deeply, or has a number that is too large.
+/// It is nested too deeply, has a number that is too large, or has a key that serde_json reserves.
 pub fn check_readable(json: &str) -> Result<(), String> {
-    if scan_json(json).is_some() { Ok(()) } else { check_limits(json) }
+    if scan_json(json).is_some() {
+        return Ok(());
+    }
+    check_limits(json)?;
+    from_json::<&RawValue>(json).map(drop).map_err(|error| error.to_string())
 }
 
-/// The same check without the scan. It is slower, but says which limit `json` exceeds.
-///
-/// # Errors
-/// The same as [`check_readable`].
+/// Checks the depth and the numbers without the scan. It is slower, but says which limit `json` exceeds.
 pub(crate) fn check_limits(json: &str) -> Result<(), String> {
     let mut at = 0;
     let mut depth = 0;

@@ -6,10 +6,10 @@
 //!
 //! Each `scan_*` and `skip_*` function reads one thing at the start of a text, and returns the rest of that text.
 
-use core::iter;
-use serde::de::value::{BorrowedStrDeserializer, Error, MapDeserializer};
-use serde::de::{Deserializer, Error as _, Visitor};
-use serde::{Deserialize, forward_to_deserialize_any};
+use alloc::string::String;
+use core::ptr;
+
+use serde::Deserialize as _;
 use serde_json::value::RawValue;
 
 use crate::readable::MAX_DEPTH;
@@ -17,6 +17,8 @@ use crate::readable::MAX_DEPTH;
 /// A number within both of these limits is below 1e299, so it fits a float.
 const SHORT_NUMBER_BYTES: usize = 200;
 const SHORT_EXPONENT_DIGITS: usize = 2;
+/// serde_json allows no object in a `RawValue` to begin with this key.
+const RESERVED_KEY: &str = "$serde_json::private::RawValue";
 
 /// Reads a whole text that is one valid and readable value.
 #[inline]
@@ -26,10 +28,18 @@ pub fn scan_json(json: &str) -> Option<&RawValue> {
 }
 
 /// Reads a valid and readable value, and the white space around it.
+#[allow(
+    unsafe_code,
+    reason = "each safe way to make a `RawValue` parses the text again, which takes longer than the scan"
+)]
 pub fn scan_value(json: &str) -> Option<(&RawValue, &str)> {
     let json = tail(json, skip_space(json.as_bytes()));
     let rest = skip_value(json.as_bytes(), MAX_DEPTH)?;
-    let value = <&RawValue>::deserialize(ValidJson(&json[..json.len() - rest.len()])).ok()?;
+    let text = &json[..json.len() - rest.len()];
+    const { assert!(size_of_val(RawValue::NULL) == "null".len() && align_of_val(RawValue::NULL) == 1) };
+    // SAFETY: a `RawValue` is a transparent wrapper of a `str`, and the assertion stops the build if it gets another
+    // field. Its text must be one valid value without white space around it, which `skip_value` has just checked.
+    let value = unsafe { &*(ptr::from_ref(text) as *const RawValue) };
     Some((value, tail(json, skip_space(rest))))
 }
 
@@ -79,10 +89,21 @@ fn skip_value(mut json: &[u8], levels: usize) -> Option<&[u8]> {
 
 /// Skips an object, from behind its opening brace.
 fn skip_object(json: &[u8], levels: usize) -> Option<&[u8]> {
+    if let Some(key @ [b'$' | b'\\', ..]) = skip_token(json, b'"')
+        && key.len() - skip_string(key)?.len() > RESERVED_KEY.len()
+        && begins_with_reserved_key(json)
+    {
+        return None;
+    }
     skip_list(json, b'}', |member| {
         let after_key = skip_string(skip_token(member, b'"')?)?;
         skip_value(skip_token(after_key, b':')?, levels)
     })
+}
+
+#[cold]
+fn begins_with_reserved_key(members: &[u8]) -> bool {
+    String::deserialize(&mut serde_json::Deserializer::from_slice(members)).is_ok_and(|key| key == RESERVED_KEY)
 }
 
 /// Skips an array, from behind its opening bracket.
@@ -214,33 +235,9 @@ fn skip_digits(json: &[u8]) -> Option<&[u8]> {
     Some(rest)
 }
 
-/// Turns a scanned value into a `&RawValue`, for which serde_json has no constructor that skips its own check.
-///
-/// A `RawValue` asks its deserializer for a newtype struct, and expects a map from the name of that struct to the text.
-/// If a release of serde_json changes that, the tests fail. The server then still works, because its scans return `None`.
-struct ValidJson<'a>(&'a str);
-
-impl<'a> Deserializer<'a> for ValidJson<'a> {
-    type Error = Error;
-
-    fn deserialize_newtype_struct<V: Visitor<'a>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_map(MapDeserializer::new(iter::once((name, BorrowedStrDeserializer::new(self.0)))))
-    }
-
-    fn deserialize_any<V: Visitor<'a>>(self, _: V) -> Result<V::Value, Error> {
-        Err(Error::custom("expected a RawValue"))
-    }
-
-    forward_to_deserialize_any! {
-        <W: Visitor<'a>>
-        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit unit_struct seq tuple
-        tuple_struct map struct enum identifier ignored_any
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use alloc::string::{String, ToString};
+    use alloc::string::ToString;
     use alloc::vec::Vec;
     use alloc::{format, vec};
     use proptest::prelude::*;
@@ -248,7 +245,7 @@ mod tests {
     use proptest::test_runner::{Config, RngSeed};
 
     use super::*;
-    use crate::readable::check_limits;
+    use crate::readable::{check_limits, check_readable};
 
     /// Asserts that the scan agrees with serde_json and the limits, and returns whether they accept the text.
     fn compare(json: &str) -> bool {
@@ -270,6 +267,20 @@ mod tests {
             ["", " ", "[1,]", "[,]", "[1}", "{1:1}", r#"{"a":1,}"#, r#"{"a"}"#, "1 1", "\x0c1", "tru", "nulll"];
         for json in numbers.into_iter().chain(others).chain([r#""\u12g4""#, r#""\u123""#, r#""\"#, "\u{feff}1"]) {
             assert!(!compare(json), "{json}");
+        }
+    }
+
+    #[test]
+    fn the_key_that_serde_json_reserves_is_judged_as_by_serde_json() {
+        let escaped = [RESERVED_KEY.replace('$', r"\u0024"), RESERVED_KEY.replace('V', r"\u0056")];
+        let reserved = escaped.into_iter().chain([RESERVED_KEY.into()]).map(|key| (key, true));
+        let similar = ["$type".into(), format!("{RESERVED_KEY}s"), RESERVED_KEY.replace('V', r"\ud83d")];
+        for (key, is_reserved) in reserved.chain(similar.map(|key| (key, false))) {
+            for json in [format!(r#"{{"{key}":1}}"#), format!(r#"[1,{{"a":{{ "{key}" :"1","b":2}}}}]"#)] {
+                assert_eq!(compare(&json), !is_reserved, "{json}");
+                assert_eq!(check_readable(&json).is_ok(), !is_reserved, "{json}");
+            }
+            assert!(compare(&format!(r#"{{"a":"{key}","{key}":1}}"#)), "{key}");
         }
     }
 

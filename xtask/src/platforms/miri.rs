@@ -5,7 +5,7 @@ use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
 /// The modules with `unsafe`. Miri cannot make the system call of `send_queue.rs`.
-const MODULES: [&str; 2] = ["utf8::", "writing::"];
+const MODULES: [&str; 3] = ["utf8::", "writing::", "scan::tests::rare_forms"];
 
 /// Runs the tests.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {

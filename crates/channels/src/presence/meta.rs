@@ -222,9 +222,9 @@ impl MetaObject {
         if text.len() > max_bytes {
             return Err(TrackError::MetaTooLong { bytes: text.len(), max: max_bytes });
         }
-        // Parse the object only if it may contain a reserved name. A client may have written such a name with `\u`
-        // escapes.
-        if !text.contains("phx_ref") && !text.contains("\\u") {
+        // Parse the object only if it may contain a name that we or serde_json reserve. A client may have written such
+        // a name with `\u` escapes.
+        if !text.contains("phx_ref") && !text.contains("$serde_json") && !text.contains("\\u") {
             return Ok(Self(text.to_owned()));
         }
         let mut members: BTreeMap<String, Box<RawValue>> = from_json(text).map_err(PayloadError::Json)?;
@@ -291,6 +291,12 @@ mod tests {
             let meta = Meta::new(phx_ref, None, &MetaObject::new(raw, 1000).unwrap());
             assert_eq!(meta.parse::<Value>().unwrap(), json!({ "phx_ref": phx_ref.as_str(), "a": 1 }), "{text}");
         }
+    }
+
+    #[test]
+    fn an_object_that_serde_json_would_not_read_again_is_rejected() {
+        let tracked = json!({ "a": [{ "$serde_json::private::RawValue": 1 }] });
+        assert!(MetaObject::new(tracked, 1000).is_err());
     }
 
     #[test]
