@@ -1,5 +1,8 @@
 //! Inflates messages with sirocco (RFC 7692 §7.2.2), which takes about half the time of zlib. The output never grows
 //! beyond its limit, so a small message that inflates to gigabytes costs little memory.
+//!
+//! The time is linear in the size of the message. The slowest known input alternates empty dynamic and static blocks,
+//! for each of which sirocco builds its tables. It takes about five times as long as with zlib.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
