@@ -99,10 +99,10 @@ fn the_key_of_a_topic_stays_the_same() {
 
 #[test]
 fn the_stored_form_of_a_record() {
-    let sent_at = SystemTime::UNIX_EPOCH + Duration::from_nanos(9);
+    let sent_at = SystemTime::UNIX_EPOCH + Duration::from_nanos(100);
     let stamp = Stamp { position: Position { mark: 7, place: place(2) }, author: Author::from_bits(5), sent_at };
     let record = KeptRecord::new(&broadcast("t", 0, Payload::empty()), stamp, Duration::MAX);
-    let expected = b"\0\0\0\0\0\0\0\x02\0\0\0\x01\0\0\0\x07\0\0\0\0\0\0\0\x09\x02\0\0\0\x04\
+    let expected = b"\0\0\0\0\0\0\0\x02\0\0\0\x01\0\0\0\x07\0\0\0\0\0\0\0\x64\x02\0\0\0\x04\
                      \0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\0said{}";
     assert_eq!(record.stored(), expected);
     let read = KeptRecord::decode(expected).expect("a record").to_broadcast(&Arc::default(), &"t".into());
