@@ -1,4 +1,4 @@
-// Runs the first example of the README: its server, its Python backend, and its page in a real browser.
+// Runs the first example of the README: its server, its Python backend, its commands, and its page in a real browser.
 
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -34,11 +34,10 @@ test("the README's page receives a missed notification and two live ones", limit
   /** @param {string} language */
   const example = (language) => reader.unused.find(({ info }) => info === language)?.code ?? assert.fail(`no ${language}`);
 
-  const install = /^pip install .*/m.exec(reader.take("pip install"));
-  await reader.run(`python3 -m venv ../.venv\nsource ../.venv/bin/activate\n${install}`);
+  await reader.run(reader.take("pip install"));
 
-  // Each command runs in a new shell, so the secrets go through a file.
-  const [secrets, serve = ""] = reader.take("wingbeat serve").split("\n");
+  // The first line installs the binary. Each command runs in a new shell, so the secrets go through a file.
+  const [, secrets, serve = ""] = reader.take("wingbeat serve").split("\n");
   await reader.run(`${secrets}\nexport -p | grep ' WINGBEAT_' > .env`);
   await reader.start(`source .env\n${serve.replace(/&.*/, `--listen 127.0.0.1:${port}`)}`).untilListening();
 
@@ -59,7 +58,8 @@ test("the README's page receives a missed notification and two live ones", limit
   await eventually("the page has the missed notification", () => lines.length >= 1);
 
   await notify("11");
-  await reader.run(`source .env\n${reader.take("curl")}`);
+  const terminal = reader.start(`source .env\nexec </dev/null\n${reader.take("curl")}`);
+  await terminal.untilPrints(/^shipped .*12/);
   await eventually("the page has the live notifications", () => lines.length >= 3);
   assert.deepEqual(lines, ["Order 10 has shipped", "Order 11 has shipped", "Order 12 has shipped"]);
 });
