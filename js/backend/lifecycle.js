@@ -9,7 +9,7 @@ export const MAX_REASON_BYTES = 256;
 export const UNKNOWN_ID = "0".repeat(20);
 
 /**
- * Names one answer. It is plain JSON, so you can return it to the page and pass it through a job queue.
+ * Identifies one answer. It's plain JSON, so you can return it to the page and pass it through a job queue.
  * @typedef {{ topic: string, answer: string, continues?: string }} Ticket
  */
 /**

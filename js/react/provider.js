@@ -9,9 +9,11 @@ import { Session } from "./session.js";
 /** @import { ConnectionState } from "./session.js" */
 
 /**
+ * The props of `SocketProvider`.
  * @typedef {object} SocketProviderProps
- * @property {string | number | null | undefined} user the ID of the logged-in user; without one, nothing connects
- * @property {() => Socket} createSocket called once for each login; it must not connect the socket
+ * @property {string | number | null | undefined} user The ID of the logged-in user. While it's `null` or `undefined`,
+ *   the provider doesn't connect.
+ * @property {() => Socket} createSocket Creates the socket, once for each login. It must not connect the socket.
  * @property {ReactNode} [children]
  */
 
@@ -19,8 +21,16 @@ import { Session } from "./session.js";
 const SessionContext = /* @__PURE__ */ createContext(/** @type {Session | null | undefined} */ (undefined));
 
 /**
- * Keeps a socket connected for the hooks in its children. When `user` changes, it replaces the socket and remounts the
- * children, so that no state of one user remains for the next.
+ * Keeps a socket connected for the hooks in its children.
+ *
+ * ```jsx
+ * <SocketProvider user={userId} createSocket={() => new Socket("/socket", { authToken })}>
+ *   <App />
+ * </SocketProvider>
+ * ```
+ *
+ * When `user` changes, the provider replaces the socket and remounts its children, so that one user's state never
+ * reaches the next.
  * @param {SocketProviderProps} props
  * @returns {ReactElement}
  */
@@ -57,7 +67,10 @@ export function useSocket() {
 const neverChanges = () => () => {};
 
 /**
- * Returns the state of the connection, and renders the component when it changes.
+ * Returns the state of the connection, and rerenders the component when it changes.
+ *
+ * The state is `"connecting"` until the first attempt ends, and then `"open"` or `"offline"`. Without a user, it's
+ * `"offline"`.
  * @returns {ConnectionState}
  */
 export function useConnectionState() {

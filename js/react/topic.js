@@ -10,19 +10,21 @@ import { useSession } from "./provider.js";
 /** @import { Subscription, TopicError } from "./channel.js" */
 
 /**
+ * The options of `useTopic`.
  * @template {Topic} T
  * @typedef {object} TopicOptions
- * @property {{[E in keyof Events<T>]?: (payload: Events<T>[E]) => void}} [on] the handlers, by event
- * @property {() => void} [onLoad] called whenever the component must load its data: after the first join, after a gap,
- *   and after a rejoin of a topic without history
- * @property {(response: T["join"]["ok"]) => void} [onJoin] gets each reply to a join, such as a room's snapshot
- * @property {Given<T["join"]["payload"]>} [params] the payload of the join; an object is compared by its values
- * @property {boolean | History} [history] as for `socket.channel`
+ * @property {{[E in keyof Events<T>]?: (payload: Events<T>[E]) => void}} [on] The handler for each event.
+ * @property {() => void} [onLoad] Runs whenever the component must load its data: after the first join, after a gap,
+ *   and after every rejoin of a topic without history.
+ * @property {(response: T["join"]["ok"]) => void} [onJoin] Receives the response of each successful join, such as a
+ *   room's snapshot.
+ * @property {Given<T["join"]["payload"]>} [params] The join payload. An object is compared by its values.
+ * @property {boolean | History} [history] The same as the `history` option of `socket.channel`.
  */
 
 /**
- * Sends an event. Returns the `ok` response, or rejects with `{status, response}`. A rejection that the caller ignores
- * is not reported as unhandled.
+ * Sends an event, and returns a promise that resolves to the `ok` response or rejects with `{status, response}`. You
+ * can ignore the promise without causing an unhandled rejection.
  * @template {Topic} T
  * @typedef {<E extends keyof T["push"] & string>(
  *   event: E,
@@ -31,10 +33,19 @@ import { useSession } from "./provider.js";
  */
 
 /**
- * Joins a topic while the component is mounted. It calls the handlers of the latest render, and renders the component
- * only when `error` changes.
+ * Joins a topic while the component is mounted.
+ *
+ * ```js
+ * const { push, error } = useTopic("chat:1", { on: { said: ({ text }) => setLatest(text) } });
+ * ```
+ *
+ * The hook always calls the handlers of the latest render, and rerenders the component only when `error` changes.
+ *
+ * The hook leaves and rejoins when the topic or the values in `params` or `history` change, except for a new `token` in
+ * `params`. `push` changes only then. If one render replaces a component with another that uses the same topic and
+ * params, as in a route change, the user stays in the topic, unless `params` is a function.
  * @template {Topic} [T=any]
- * @param {string | null | undefined} topic without one, the hook joins nothing
+ * @param {string | null | undefined} topic If this is `null` or `undefined`, the hook joins nothing.
  * @param {TopicOptions<NoInfer<T>>} [options]
  * @returns {{push: PushFunction<T>, error: TopicError | null}}
  */

@@ -9,11 +9,13 @@ import { Subscription } from "./subscription.js";
 /** @import { Subscriber } from "./subscription.js" */
 
 /**
+ * The state of a topic's latest answer.
  * @typedef {object} AnswerState
- * @property {string} answer the ID of the topic's latest answer
- * @property {string} attempt the ID of its latest attempt; "" until a worker has started
- * @property {"ok" | "stopped" | "failed" | null} end `null` while the answer is running
- * @property {string | null} reason why the answer has stopped or failed; "lost" if its worker is silent
+ * @property {string} answer The answer's ID.
+ * @property {string} attempt The ID of the latest attempt, or `""` until a worker has started.
+ * @property {"ok" | "stopped" | "failed" | null} end How the answer ended, or `null` while it's running.
+ * @property {string | null} reason Why the answer stopped or failed. The reason is `"lost"` if the worker has gone
+ *   silent.
  */
 
 /** @typedef {(answer: AnswerState | null, signal: AbortSignal) => unknown} Callback */
@@ -22,16 +24,22 @@ const FIRST_RETRY_MS = 1000;
 const MAX_RETRY_MS = 30_000;
 
 /**
- * Calls `callback` with the state of the topic's latest answer, or with `null` if the history has none: after joining,
- * after a gap, and whenever the state changes. The callback loads the stored chat, and resumes a running answer.
+ * Reports the state of a topic's latest answer after joining, after a gap, and whenever the state changes.
  *
- * While this tab asks or reads with `resumableFetch`, the call waits. After a Stop, it waits until the worker has stored
- * its text. `signal` aborts when a call is outdated, and the error that follows is ignored. After any other error, the
- * call is repeated with a growing delay. It is also repeated if a running answer could not be resumed.
+ * The callback receives an `AnswerState`, or `null` if the history has no answer. Use it to load the stored chat, and
+ * to resume the answer if it's still running.
+ *
+ * - Calls wait while the socket's `resumableFetch` has a request in progress or is reading this topic. After a Stop,
+ *   they wait until the worker has stored its text.
+ * - `signal` aborts when a call is outdated, and the resulting error is ignored. Any other error is logged, and the
+ *   call is repeated with a growing delay of up to 30 seconds.
+ * - The call is also repeated, with the same delays, if a `GET` through `resumableFetch` fails or returns 204 while the
+ *   answer is running.
+ * - If the topic has no history or the server rejects the join, the watcher logs an error to the console.
  * @param {Socket} socket
  * @param {string} topic
  * @param {Callback} callback
- * @returns {() => void} stops watching
+ * @returns {() => void} A function that stops watching.
  */
 export function watchAnswers(socket, topic, callback) {
   const requests = Requests.of(socket);

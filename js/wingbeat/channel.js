@@ -10,17 +10,17 @@ import { Push } from "./push.js";
 /** @typedef {import("./socket.js").Socket} Socket */
 
 /**
- * The messages of a topic, for TypeScript. With this type, the channel's methods accept only the declared messages.
- * Without it, everything is `any`.
+ * Describes a topic's messages for TypeScript. With this type, a channel's methods accept only the declared messages.
+ * Without it, every payload is `any`.
  * @typedef {object} Topic
- * @property {any} [join] `{payload, ok, error}`: the payload of the join, and the payload of each possible reply, by
- *   status
- * @property {any} [push] the same for each event of the client: `{say: {payload: {text: string}, ok: {id: number}}}`
- * @property {any} [on] the payload of each event from the server: `{said: {text: string}}`
- * @property {any} [ask] the payload and the answer of each question from the server:
- *   `{confirm: {payload: {text: string}, ok: boolean}}`
- * @property {any} [meta] the metas of the topic's presences
- * @property {any} [state] the presence state that a client sets with `setPresence`
+ * @property {any} [join] The join payload, and the response for each possible reply status: `{payload, ok, error}`.
+ * @property {any} [push] The payload and responses of each event that the client sends: `{say: {payload: {text:
+ *   string}, ok: {id: number}}}`.
+ * @property {any} [on] The payload of each event that the server sends: `{said: {text: string}}`.
+ * @property {any} [ask] The payload and answer of each question that the server asks: `{confirm: {payload: {text:
+ *   string}, ok: boolean}}`.
+ * @property {any} [meta] One entry in the topic's presence list.
+ * @property {any} [state] The presence state that a client sets with `setPresence`.
  */
 
 /** @typedef {[topics: string, messages: Topic]} Route the server generates this type for each of its channels */
@@ -41,9 +41,10 @@ import { Push } from "./push.js";
  */
 
 /**
+ * The options of `socket.channel`.
  * @typedef {object} ChannelOptions
- * @property {boolean | History} [history] by default, a channel gets the messages that it has missed if the topic has a
- *   history; `false` opts out, and any other value is sent in the join's payload
+ * @property {boolean | History} [history] By default, a channel receives the messages it missed if the topic has
+ *   history. `false` turns this off. Any other value is sent in the join payload.
  */
 
 /**
@@ -56,18 +57,17 @@ import { Push } from "./push.js";
  */
 
 /**
- * A channel's request to its topic's history, if the server keeps one.
+ * Selects which messages a channel receives from its topic's history.
  * @typedef {object} History
- * @property {number} [last] how many of the latest messages come with the first join, and with a join after a gap;
- *   default: none
- * @property {string} [at] the newest position that the server has sent
- * @property {string} [self] the server's id for this client
+ * @property {number} [last] How many recent messages to receive on the first join and after a gap. Default: none.
+ * @property {string} [at] The latest position that the server has sent.
+ * @property {string} [self] The server's ID for this client.
  */
 
 /**
- * The event that a channel gets after each join of a topic with a history, before the messages that it has missed. `gap` means
- * that it has missed more than the server keeps, so the application has to load its data again. `kept` is `false` if the
- * channel has a `history` option and the topic has no history.
+ * The event that a channel receives after each join of a topic with history, ahead of any missed messages. The state
+ * `gap` means that the channel missed more than the server keeps, so the page must reload its data. `kept` is `false`
+ * if the channel has a `history` option but the topic has no history.
  * @typedef {{phx_history: {state?: "new" | "recovered" | "gap", missed?: number, at: string, kept?: false}}} HistoryEvents
  */
 
@@ -108,9 +108,19 @@ import { Push } from "./push.js";
  * @typedef {undefined extends P ? [payload?: P, timeout?: number] : [payload: P, timeout?: number]} Rest
  */
 
-/** @template {Topic} [T=any] */
+/**
+ * A client's membership in one topic. Create a channel with `socket.channel`.
+ *
+ * ```js
+ * const channel = socket.channel("chat:1");
+ * channel.on("said", ({ text }) => console.log(text));
+ * channel.join();
+ * await channel.push("say", { text: "Hello" }).answer();
+ * ```
+ * @template {Topic} [T=any]
+ */
 export class Channel {
-  /** Whether a join of the same topic with other params has closed this channel. */
+  /** Whether this channel was closed by a join of the same topic with different params. */
   wasReplaced = false;
   /** @type {Member} the channel's part in the join of its topic @internal */
   member;
@@ -119,9 +129,9 @@ export class Channel {
   _answers = new Map();
 
   /**
-   * Applications call `socket.channel(topic, params)` instead of this constructor.
+   * Use `socket.channel(topic, params)` instead of this constructor.
    * @param {string} topic
-   * @param {Given<any>} params the payload of the join
+   * @param {Given<any>} params The join payload.
    * @param {Socket} socket
    */
   constructor(topic, params, socket) {
@@ -136,7 +146,10 @@ export class Channel {
     join.members.add(this.member, true);
   }
 
-  /** @returns {State} */
+  /**
+   * The channel's state: `"closed"`, `"joining"`, `"joined"`, `"errored"` or `"leaving"`.
+   * @returns {State}
+   */
   get state() {
     return this.member.state;
   }
@@ -146,7 +159,8 @@ export class Channel {
   }
 
   /**
-   * The `history` option, and once the server has sent them, the channel's latest `at` and `self`.
+   * The channel's `history` option. Once the server has sent a position, this also contains the latest `at` and `self`,
+   * which you can save to resume after a page reload.
    * @returns {History | boolean | undefined}
    */
   get history() {
@@ -158,12 +172,14 @@ export class Channel {
   }
 
   /**
-   * Joins the topic. Call this once per instance: from then on the channel rejoins by itself, also after a rejection,
-   * until `leave`. The callbacks of the returned push run for the reply to each join.
+   * Joins the topic. Call this method only once per channel.
    *
-   * Channels with the same topic and params, apart from `token`, share one join. With other params, this channel replaces
-   * the earlier ones.
-   * @param {number} [timeout] milliseconds
+   * After an error or a rejection, the channel keeps trying to rejoin until you leave or the server closes it. The
+   * callbacks of the returned push run for the reply to each attempt.
+   *
+   * Channels with the same topic and params, ignoring `token`, share one join. A join with different params replaces
+   * the earlier join and closes its channels.
+   * @param {number} [timeout] How long to wait for a reply, in milliseconds. Default: the socket's `timeout`.
    * @returns {Push<T["join"]>}
    */
   join(timeout = this.timeout) {
@@ -176,10 +192,13 @@ export class Channel {
   }
 
   /**
-   * Leaves the topic for good. From now on, only replies are delivered. The status is "ok" when the server has
-   * confirmed the leave or the connection has ended, or at once if the server does not know the channel or other channels
-   * still share its join. Pushes that wait for a running join are sent first.
-   * @param {number} [timeout] milliseconds
+   * Closes the channel permanently, and leaves the topic unless other channels share the join.
+   *
+   * From then on, the channel receives only replies. Any pushes that are waiting for a join in progress are sent first.
+   *
+   * The returned push completes with `"ok"` when the server confirms the leave or the connection closes. It completes
+   * immediately if the server doesn't know the channel, or if other channels still share the join.
+   * @param {number} [timeout] How long to wait for the reply, in milliseconds. Default: the channel's `timeout`.
    * @returns {Push}
    */
   leave(timeout = this.timeout) {
@@ -187,12 +206,15 @@ export class Channel {
   }
 
   /**
-   * Sends an event. Before the channel has joined, and while the connection is down, the event is buffered. If it
-   * times out in the buffer, it is never sent. When a buffered event is sent, its timeout starts again. If the buffer
-   * is full, the push gets "error" at once, with the reason `buffer_full`.
+   * Sends an event to the server. Call `join` first.
+   *
+   * While the channel isn't joined or the connection is down, the push is buffered. A push that times out in the buffer
+   * is never sent. When a buffered push is sent, its timeout starts over. If the buffer is full, the push immediately
+   * fails with the status `"error"` and the reason `buffer_full`.
    * @template {keyof T["push"] & string} E
    * @param {E} event
-   * @param {Rest<T["push"][E]["payload"]>} rest the payload, and how many milliseconds to wait for the reply
+   * @param {Rest<T["push"][E]["payload"]>} rest The payload, which is JSON or bytes, and how many milliseconds to wait
+   *   for the reply.
    * @returns {Push<T["push"][E]>}
    */
   push(event, ...[payload = {}, timeout = this.timeout]) {
@@ -205,11 +227,16 @@ export class Channel {
   }
 
   /**
-   * Sets this client's state in the topic's presence list, on the standalone server. Others see it as `phx_state` in the
-   * meta. The client sends it once joined and after each rejoin, and combines quick changes. If channels share a join,
-   * the state that was set last applies. Throws if the state is not JSON.
-   * @param {(unknown extends T["state"] ? any : T["state"]) | null | undefined} state `null` clears the state, and
-   *   `undefined` withdraws that of this channel
+   * Sets this client's state in the topic's presence list on the standalone server. Other users see the state in the
+   * meta's `phx_state` field. Throws if the state isn't JSON.
+   *
+   * The client sends the state once the channel has joined and again after each rejoin. It combines rapid changes to
+   * stay below the server's rate limit, and the last state always arrives. If the server rejects the state, the client
+   * logs a console warning. The client discards the state when the socket switches to another user.
+   *
+   * If several channels share a join, the state that was set last applies.
+   * @param {(unknown extends T["state"] ? any : T["state"]) | null | undefined} state `null` clears the state.
+   *   `undefined` withdraws only this channel's state, so that the previous channel's applies again.
    */
   setPresence(state) {
     const { id, join, stage } = this.member;
@@ -217,64 +244,78 @@ export class Channel {
   }
 
   /**
+   * Runs the callback with the payload of each event that has this exact name.
    * @template {keyof Events<T> & string} E
    * @param {E} event
    * @param {(payload: Events<T>[E], ref?: string | null, joinRef?: string | null) => void} callback
-   * @returns {number} the number that `off` takes to remove this callback
+   * @returns {number} A ref for `off`.
    */
   on(event, callback) {
     return this._callbacks.add(event, callback);
   }
 
   /**
+   * Removes one or all of an event's callbacks.
    * @param {string} event
-   * @param {number} [ref] as `on` returned it; without it, all callbacks of the event are removed
+   * @param {number} [ref] The ref that `on` returned. If you omit it, all of the event's callbacks are removed.
    */
   off(event, ref) {
     this._callbacks.remove(event, ref);
   }
 
   /**
-   * Sets the handler for the server's question `event`, in place of an earlier one. The server gets what the handler
-   * returns, which may be any JSON or a promise of it. If the handler throws, or there is none, the server gets an error.
-   * Set the handler before `join`, because a question can follow the reply at once.
+   * Sets the handler that answers a question from the server, replacing any previous handler for `event`.
+   *
+   * The server receives the handler's result, which can be any JSON value or a promise for one. If the handler throws
+   * or there is no handler, the server receives an error. Set the handler before you call `join`, because a question
+   * can arrive immediately after the join reply.
    * @template {keyof Questions<T> & string} E
    * @param {E} event
    * @param {(payload: Questions<T>[E]["payload"]) => Questions<T>[E]["ok"] | PromiseLike<Questions<T>[E]["ok"]>} [handler]
-   *   without it, the earlier handler is removed
+   *   Omit this argument to remove the previous handler.
    */
   answer(event, handler) {
     this._answers.set(event, handler);
   }
 
   /**
-   * Calls back whenever the page must load its data: after the first "join", after a "gap", and after a "rejoin" that
-   * cannot recover missed messages, as in a topic without a history.
+   * Runs the callback whenever the page must load its data.
+   *
+   * The callback runs after the join's `ok` callbacks, and receives one of these reasons:
+   *
+   * - `"join"`: The channel has joined for the first time, and didn't resume from a saved position.
+   * - `"gap"`: The channel has missed messages that the topic's history can't replay.
+   * - `"rejoin"`: The channel has rejoined, and either the topic has no history or the channel has `history: false`.
+   *
+   * The callback doesn't run after a rejoin that recovers all missed messages. If a gap occurs and the topic has
+   * neither an `onLoad` nor a `phx_history` callback, the client logs a console warning.
    * @param {(reason: "join" | "gap" | "rejoin") => void} callback
-   * @returns {number} the number with which `off("phx_load", ref)` removes this callback
+   * @returns {number} A ref for `off("phx_load", ref)`.
    */
   onLoad(callback) {
     return this._callbacks.add("phx_load", callback);
   }
 
   /**
-   * @param {(payload: any, ref?: string | null, joinRef?: string | null) => void} callback called after `leave`, or
-   *   when the server closes the channel
+   * Runs the callback after you leave or the server closes the channel.
+   * @param {(payload: any, ref?: string | null, joinRef?: string | null) => void} callback
    */
   onClose(callback) {
     return this._callbacks.add("phx_close", callback);
   }
 
   /**
-   * @param {(reason: any) => void} callback gets the payload from the server, or `{source: "transport", reason}` with
-   *   one of "heartbeat_timeout", "connection_closed", "connection_error"
+   * Runs the callback when the channel or its connection fails.
+   * @param {(reason: any) => void} callback Receives the server's payload, or `{source: "transport", reason}`. The
+   *   reason is `heartbeat_timeout`, `connection_closed` or `connection_error`.
    */
   onError(callback) {
     return this._callbacks.add("phx_error", (reason) => callback(reason));
   }
 
   /**
-   * You can replace this method. It gets every message before the callbacks, and returns the payload, changed or not.
+   * Receives every message before the callbacks do, and returns the payload to pass to them. Override this method to
+   * inspect or change payloads.
    * @param {string} _event
    * @param {any} payload
    * @param {string | null} _ref
@@ -286,7 +327,7 @@ export class Channel {
   }
 
   /**
-   * Whether a message is for this channel and its latest join. You can replace this method to drop more messages.
+   * Returns whether a message belongs to this channel and its latest join. Override this method to drop more messages.
    * @param {string} topic
    * @param {string} _event
    * @param {any} _payload
@@ -315,32 +356,37 @@ export class Channel {
     this._callbacks.call(event, seen, ref, joinRef || this.joinRef());
   }
 
+  /** Returns whether the channel is closed. */
   isClosed() {
     return this.state === "closed";
   }
 
+  /** Returns whether the channel is waiting for its join to complete. */
   isJoining() {
     return this.state === "joining";
   }
 
+  /** Returns whether the channel is joined. */
   isJoined() {
     return this.state === "joined";
   }
 
+  /** Returns whether the channel has failed and is waiting to rejoin. */
   isErrored() {
     return this.state === "errored";
   }
 
+  /** Returns whether the channel is waiting for its leave to complete. */
   isLeaving() {
     return this.state === "leaving";
   }
 
-  /** Whether the channel is joined and connected, so that a new push is sent at once and not buffered. */
+  /** Returns whether the channel is joined and connected, so that a push would be sent immediately. */
   canPush() {
     return this.isJoined() && this.socket.isConnected();
   }
 
-  /** The ref of the latest join that was sent. Every message that this channel sends carries it as `join_ref`. */
+  /** Returns the ref of the latest join that was sent. The channel's messages carry it as their `join_ref`. */
   joinRef() {
     return this.member.join.ref;
   }

@@ -6,26 +6,28 @@ import { callSafely } from "./callbacks.js";
 /** @import { Channel, Topic } from "./channel.js" */
 
 /**
- * One presence of a key, such as a tab or device.
+ * One of a user's tabs or devices in a presence list.
  * @template {Topic} [T=any]
  * @typedef {(unknown extends T["meta"] ? {[name: string]: any} : T["meta"])
  *   & {phx_ref: string, phx_ref_prev?: string, phx_state?: unknown extends T["state"] ? any : T["state"]}} Meta
  */
 
 /**
- * The metas of a key, the oldest first, and data added by the server.
+ * A user's metas, oldest first, along with any fields that the server has added.
  * @template {Topic} [T=any]
  * @typedef {{metas: Meta<T>[], [name: string]: any}} Entry
  */
 
 /**
- * The callback for a key that has got new metas. `before` is its earlier entry, and `joined` has only the new metas.
+ * Runs when metas are added for a user. `before` is the user's previous entry, or `undefined` for a new user. `joined`
+ * has only the new metas.
  * @template {Topic} [T=any]
  * @typedef {(key: string, before: Entry<T> | undefined, joined: Entry<T>) => void} OnJoin
  */
 
 /**
- * The callback for a key that has lost metas. `left` has the remaining metas, and `gone` only the removed ones.
+ * Runs when metas are removed for a user. `left` has the remaining metas, and its list is empty if the user has left.
+ * `gone` has only the removed metas.
  * @template {Topic} [T=any]
  * @typedef {(key: string, left: Entry<T>, gone: Entry<T>) => void} OnLeave
  */
@@ -59,8 +61,15 @@ function metasBeyond({ metas }, others) {
 }
 
 /**
- * Keeps the presence list of a channel's topic up to date. Callbacks get the same objects that `state` has. A changed
- * entry is replaced, never modified.
+ * Keeps an up-to-date list of the users in a channel's topic.
+ *
+ * ```js
+ * const presence = new Presence(channel);
+ * presence.onSync(() => console.log(presence.list((id, { metas }) => metas[0].name)));
+ * channel.join();
+ * ```
+ *
+ * Callbacks receive the same objects that `state` holds. When an entry changes, it's replaced rather than modified.
  * @template {Topic} [T=any]
  */
 export class Presence {
@@ -78,9 +87,10 @@ export class Presence {
   _onSync = ignore;
 
   /**
-   * Create the `Presence` before the channel joins, so that it gets the first state.
+   * Creates a presence list. Do this before the channel joins, so that the list receives the initial state.
    * @param {Channel<T>} channel
-   * @param {{events?: {state: string, diff: string}}} [options] other names of the two events
+   * @param {{events?: {state: string, diff: string}}} [options] `events` sets different names for the state and diff
+   *   events.
    */
   constructor(channel, { events = { state: "presence_state", diff: "presence_diff" } } = {}) {
     /** @type {Channel} */
@@ -89,22 +99,32 @@ export class Presence {
     this.channel.on(events.diff, (diff) => this._handleDiff(diff));
   }
 
-  /** @param {OnJoin<T>} callback replaces the previous one */
+  /**
+   * Sets the callback that runs when metas are added for a user, replacing any previous one.
+   * @param {OnJoin<T>} callback
+   */
   onJoin(callback) {
     this._onJoin = callback;
   }
 
-  /** @param {OnLeave<T>} callback replaces the previous one */
+  /**
+   * Sets the callback that runs when metas are removed for a user, replacing any previous one.
+   * @param {OnLeave<T>} callback
+   */
   onLeave(callback) {
     this._onLeave = callback;
   }
 
-  /** @param {() => void} callback called once after each state and diff; replaces the previous one */
+  /**
+   * Sets the callback that runs once after each change to the list, replacing any previous one.
+   * @param {() => void} callback
+   */
   onSync(callback) {
     this._onSync = callback;
   }
 
   /**
+   * Returns an array with the result of `by(key, { metas })` for each user. Without `by`, returns the entries.
    * @template [Item=Entry<T>]
    * @param {(key: string, entry: Entry<T>) => Item} [by]
    * @returns {Item[]}
@@ -113,7 +133,7 @@ export class Presence {
     return Presence.list(this.state, /** @type {any} */ (by));
   }
 
-  /** Whether the state of the current join has not come yet. */
+  /** Returns whether the list is still waiting for the initial state of the current join. */
   inPendingSyncState() {
     return this.joinRef === null || this.joinRef !== this.channel.joinRef();
   }
@@ -168,6 +188,7 @@ export class Presence {
   }
 
   /**
+   * Like the `list` method, but for a presence list that you maintain with `syncState` and `syncDiff`.
    * @template [T=Entry]
    * @param {Presences} presences
    * @param {(key: string, entry: Entry) => T} [by]

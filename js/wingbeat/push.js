@@ -6,11 +6,20 @@ import { Deadline } from "./deadline.js";
 /** @typedef {import("./channel.js").Channel} Channel */
 
 /**
- * The response of an "error" that comes from the client, not from the server. The push was not sent.
+ * The response of an `"error"` that comes from the client instead of the server. The push was never sent.
+ *
+ * The `reason` is one of the following:
+ *
+ * - `buffer_full`: The push exceeds `maxBufferedPushes` or `maxBufferedBytes`.
+ * - `cannot_encode`: The payload is neither JSON nor bytes. For example, it contains a `Blob`, `Map`, `Set` or promise,
+ *   or a nested `ArrayBuffer`.
+ * - `channel_closed`: The channel closed before the push was sent.
+ * - `params_error`: The channel's `params` function threw an exception.
+ * - `user_changed`: The push was made on behalf of the socket's previous user.
  * @typedef {object} ClientError
  * @property {"client"} source
  * @property {"buffer_full" | "cannot_encode" | "channel_closed" | "params_error" | "user_changed"} reason
- * @property {unknown} [error] the thrown error, if there is one
+ * @property {unknown} [error] The exception that was thrown, if any.
  */
 
 /** @typedef {{status: string, response: any}} Answer */
@@ -28,11 +37,28 @@ export function isControl(event) {
   return event.startsWith("phx_") || event === "reauth";
 }
 
-/** @template [E=any] the event as its `Topic` declares it: the payload, and the possible responses by status */
+/**
+ * A message to the server that expects a reply. A channel's `join`, `leave` and `push` methods each return one.
+ *
+ * ```js
+ * try {
+ *   const { id } = await channel.push("say", { text: "Hello" }).answer();
+ * } catch ({ status, response }) {
+ *   console.log(status, response.reason);
+ * }
+ * ```
+ *
+ * After the status `"timeout"`, the server may or may not have handled the push. If the channel or connection closes
+ * after a push is sent but before its reply arrives, the push immediately fails with `"timeout"` and the reason
+ * `no_reply`. If the channel fails with `phx_error`, the timeout is reported when the channel rejoins.
+ *
+ * If the client can't send a push, the status is `"error"` and the response is a `ClientError`.
+ * @template [E=any] the event as its `Topic` declares it: the payload, and the possible responses by status
+ */
 export class Push {
-  /** @type {string | null} identifies the message; null until it is sent */
+  /** @type {string | null} The message's ID, or `null` until the message is sent. */
   ref = null;
-  /** @type {Answer | null} the reply; null until it comes */
+  /** @type {Answer | null} The reply, or `null` until it arrives. */
   received = null;
   /** Identifies the push. Comparing pushes would fail if one is wrapped in a Proxy, as Vue does. @internal */
   id = Symbol();
@@ -49,7 +75,7 @@ export class Push {
   /** @internal */ _deadline = new Deadline();
 
   /**
-   * Applications call `channel.push`, `join` or `leave` instead of this constructor.
+   * Use a channel's `push`, `join` or `leave` method instead of this constructor.
    * @param {Channel} channel
    * @param {string} event
    * @param {any} payload
@@ -64,9 +90,10 @@ export class Push {
   }
 
   /**
-   * Calls back with the response if the reply has this status: "ok", "error", any other status of the server, or
-   * "timeout". If the reply is there already, calls back at once. After "timeout", the server may have handled the push.
-   * That status comes early, with the reason `no_reply`, if the push was sent and its channel or connection has ended.
+   * Runs the callback with the response if the push completes with the given status.
+   *
+   * The status can be `"ok"`, `"error"`, `"timeout"` or any other status that the server sends. If the reply has
+   * already arrived, the callback runs immediately. For a join, the callback can run after every attempt.
    * @template {Exclude<keyof E, "payload"> | "ok" | "error" | "timeout"} S
    * @param {S} status
    * @param {(response: S extends keyof E ? E[S] : any) => void} callback
@@ -79,9 +106,12 @@ export class Push {
   }
 
   /**
-   * Returns a promise for the reply. It resolves with the response of "ok", and rejects with `{status, response}` for
-   * any other status. For a join, it rejects with "timeout" after the join's timeout even without a connection, while the
-   * channel keeps trying, and earlier if the channel closes.
+   * Returns a promise that resolves to the `ok` response, or rejects with `{ status, response }` for any other status.
+   * Always handle the rejection, because an unhandled one terminates Node.js.
+   *
+   * For a join, the promise also rejects with `"timeout"` if the channel closes first, or if the join times out while
+   * the socket is disconnected. In the latter case, the channel keeps trying to join. In Node.js, waiting for this
+   * timeout doesn't keep the process alive.
    * @returns {Promise<"ok" extends keyof E ? E["ok"] : any>}
    */
   answer() {
@@ -107,9 +137,11 @@ export class Push {
   }
 
   /**
-   * Sends the message again, even if it has got a reply. Like a new push, it waits until the channel has joined.
-   * If the socket's user has changed since the push was made, it gets "error" with the reason `user_changed`.
-   * @param {number} timeout milliseconds
+   * Sends the push again, even if it has already received a reply.
+   *
+   * Like a new push, it waits until the channel has joined. If the socket's user has changed since the push was made,
+   * it fails with the reason `user_changed`. Even if this attempt fails, the server may have handled an earlier one.
+   * @param {number} timeout How long to wait for the reply, in milliseconds.
    */
   resend(timeout) {
     this.restart(timeout);
@@ -123,7 +155,7 @@ export class Push {
   }
 
   /**
-   * Acts as if this reply had come. Tests of applications use it.
+   * Acts as if this reply had come from the server. This is useful in tests.
    * @param {string} status
    * @param {any} response
    */

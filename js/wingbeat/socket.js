@@ -28,54 +28,75 @@ import { CLOSED, CONNECTING, OPEN } from "./connection/transport.js";
 /** @typedef {import("./connection/transport.js").Transport} Transport */
 
 /**
+ * The options of a `Socket`. All times are in milliseconds.
  * @typedef {object} SocketOptions
- * @property {Transport} [transport] default: the browser's WebSocket; without one, `LongPoll`
- * @property {number} [longPollFallbackMs] switches to long polling if the transport fails, or takes longer than this
- *   many milliseconds to open, or as long again for the first message; default: never
- * @property {Store} [sessionStorage] stores that long polling is needed; default: the page's session storage
- * @property {number} [longpollerTimeout] how many milliseconds the server may be silent during a long-poll request;
- *   default 20,000
- * @property {boolean} [withCredentials] whether long polling sends cookies to another origin, such as the cookie of a
- *   sticky load balancer; the server must list the page's origin by name; default false
- * @property {import("./params.js").Given<Params>} [params] the params for `connect` on the server; a function is called
- *   for each connection, and for each renewal of its credentials
- * @property {import("./params.js").Given<string | null | undefined>} [authToken] sent as a subprotocol, or as a header
- *   field with long polling; a function is called as for `params`
- * @property {number} [timeout] how many milliseconds a push waits for its reply; default 10,000
- * @property {number} [connectTimeoutMs] how long an attempt to connect waits for its params, and again for the
- *   connection to open; then it fails and is repeated; default 20,000
- * @property {number} [heartbeatIntervalMs] default 30,000
- * @property {number} [heartbeatTimeoutMs] how long the server may be silent after a heartbeat, unless it reads output
- *   that waited before the heartbeat; default: the interval. When the page is online again, the client sends an extra
- *   heartbeat, and waits a tenth of this time, at least 3 s
- * @property {(tries: number) => number} [reconnectAfterMs] the delay before a reconnect; `tries` starts again at 1
- *   after a connection that lasted 5 s; default: random up to 500 ms, then doubling up to 8 s
- * @property {boolean} [reconnectAfterNormalClose] whether to reconnect after a Close with code 1000, which proxies
- *   send; default true
- * @property {boolean} [reconnectWhenHidden] whether to reconnect while the page is hidden; default true; with `false`, it
- *   reconnects when the page is visible again
- * @property {boolean} [history] whether channels get the messages that they have missed, without an option of their own;
- *   default true
- * @property {(tries: number) => number} [rejoinAfterMs] the delay before a rejoin; `tries` starts again at 1 after a
- *   join that lasted 5 s, and with each connection; default: `REJOIN_DELAYS` with jitter
- * @property {number} [maxBufferedPushes] how many pushes each channel buffers while it is not joined; default 100
- * @property {number} [maxBufferedMessages] how many messages `socket.push` buffers while not connected; default 100
- * @property {number} [maxBufferedBytes] how many bytes the browser may buffer before pushes are refused; default 16 MiB;
- *   the channel of a refused push refuses later ones until the earlier ones have ended, and then joins again
- * @property {string} [vsn] the protocol version: "2.0.0" by default, or "1.0.0"; others need `encode` and `decode`
- * @property {"arraybuffer" | "blob"} [binaryType] default "arraybuffer"
- * @property {Encode} [encode] replaces the serializer's `encode`; ignored if the transport is `LongPoll`, as in
- *   phoenix.js
- * @property {Decode} [decode] replaces the serializer's `decode`; also ignored if the transport is `LongPoll`
- * @property {(kind: string, message: string, data?: any) => void} [logger] gets the client's log, without credentials
- * @property {boolean} [debug] whether to log to the console if there is no logger
+ * @property {Transport} [transport] The transport class. Default: the global `WebSocket`, or `LongPoll` if there is
+ *   none.
+ * @property {number} [longPollFallbackMs] How long to wait for a WebSocket to open, and then for its first message,
+ *   before falling back to long polling. The client also falls back if the WebSocket fails. Default: no fallback.
+ * @property {Store} [sessionStorage] Where the client records that it had to fall back to long polling. Default: the
+ *   page's `sessionStorage`.
+ * @property {number} [longpollerTimeout] How long the server may stay silent during a long-polling request. Default:
+ *   20,000.
+ * @property {boolean} [withCredentials] Whether long polling sends cookies to another origin, such as a load balancer's
+ *   sticky cookie. The server must allow the page's exact origin. Default: `false`.
+ * @property {import("./params.js").Given<Params>} [params] The connection's query parameters, or a function that
+ *   returns them. The client calls the function for each connection and each token renewal.
+ * @property {import("./params.js").Given<string | null | undefined>} [authToken] The token, or a sync or async function
+ *   that returns it. The client calls the function for each connection and each renewal, and passes `true` if the
+ *   function must skip its cache. The token is sent as a WebSocket subprotocol, or in a header with long polling.
+ * @property {number} [timeout] How long a push, join or leave waits for its reply. Default: 10,000.
+ * @property {number} [connectTimeoutMs] How long a connection attempt waits for its token and params, and then how long
+ *   it waits for the connection to open. After that, the attempt fails and the client retries. Default: 20,000.
+ * @property {number} [heartbeatIntervalMs] The time between heartbeats. Default: 30,000.
+ * @property {number} [heartbeatTimeoutMs] How long the server may stay silent after a heartbeat, unless it's still
+ *   reading data that was queued before the heartbeat. Default: `heartbeatIntervalMs`. When the browser comes back
+ *   online, the client sends an extra heartbeat and waits a tenth of this time, but at least 3 seconds.
+ * @property {(tries: number) => number} [reconnectAfterMs] Returns the delay before a reconnect. `tries` starts at 1,
+ *   and is reset after a connection that lasted 5 seconds. Default: a random delay of up to 500 ms, which doubles up to
+ *   8 seconds.
+ * @property {boolean} [reconnectAfterNormalClose] Whether to reconnect after close code 1000, which can also come from
+ *   a proxy. Default: `true`.
+ * @property {boolean} [reconnectWhenHidden] Whether a hidden tab reconnects. With `false`, the client waits until the
+ *   tab is visible again. Default: `true`.
+ * @property {boolean} [history] Whether channels receive the messages they missed, unless they have their own `history`
+ *   option. Default: `true`.
+ * @property {(tries: number) => number} [rejoinAfterMs] Returns the delay before a channel rejoins. `tries` starts at
+ *   1, and is reset with each connection and after a join that lasted 5 seconds. Default: `REJOIN_DELAYS` with jitter.
+ * @property {number} [maxBufferedPushes] How many pushes a channel buffers while it isn't joined. Default: 100.
+ * @property {number} [maxBufferedMessages] How many messages `socket.push` buffers while disconnected. Default: 100.
+ * @property {number} [maxBufferedBytes] How many unsent bytes the browser may buffer. Default: 16 MiB. Above the limit,
+ *   a push fails with `buffer_full`. Its channel then rejects further pushes until the earlier ones have completed, and
+ *   rejoins.
+ * @property {string} [vsn] The protocol version, `"2.0.0"` or `"1.0.0"`. Any other version requires `encode` and
+ *   `decode`. Default: `"2.0.0"`.
+ * @property {"arraybuffer" | "blob"} [binaryType] The WebSocket's `binaryType`. Default: `"arraybuffer"`.
+ * @property {Encode} [encode] Replaces the serializer's `encode`. As in phoenix.js, it's ignored if the transport is
+ *   `LongPoll`.
+ * @property {Decode} [decode] Replaces the serializer's `decode`. It's ignored if the transport is `LongPoll`.
+ * @property {(kind: string, message: string, data?: any) => void} [logger] Receives each line of the client's log, with
+ *   credentials removed.
+ * @property {boolean} [debug] Whether to log to the console if there is no `logger`. Default: `false`.
  */
 
 /** @typedef {any} CallbackRef the number that `off` takes; code written for phoenix.js may declare it as a string */
 
 const STATES = /** @type {const} */ (["connecting", "open", "closing", "closed"]);
 
-/** @template {Route[]} [R=any] the server's routes, if their types are generated */
+/**
+ * A connection to the server, which carries any number of channels.
+ *
+ * ```js
+ * const socket = new Socket("/socket", { authToken: fetchToken });
+ * socket.connect();
+ * const channel = socket.channel("chat:1");
+ * channel.on("said", ({ text }) => console.log(text));
+ * channel.join();
+ * ```
+ *
+ * The socket reconnects automatically, rejoins its channels and renews its token. Create one socket per page.
+ * @template {Route[]} [R=any] the server's routes, if their types are generated
+ */
 export class Socket {
   /** @type {Channel[]} */
   channels = [];
@@ -98,7 +119,9 @@ export class Socket {
   _heartbeat;
 
   /**
-   * @param {string} endPoint a path on this page's host such as `/socket`, or a complete URL; `/websocket` is added
+   * Creates a socket. It doesn't connect until you call `connect`.
+   * @param {string} endPoint A full URL, or a path on the page's host, such as `/socket`. The client appends
+   *   `/websocket`.
    * @param {SocketOptions} [options]
    */
   constructor(endPoint, options = {}) {
@@ -155,9 +178,11 @@ export class Socket {
   }
 
   /**
-   * Connects and stays connected until `disconnect`. If the endpoint is a path and there is no page, as in server-side
-   * rendering, this only calls the callbacks of `onError`.
-   * @param {import("./params.js").Given<Params>} [params] replace the params of the options
+   * Connects, and keeps reconnecting until you call `disconnect`.
+   *
+   * If the endpoint is a path and there is no page, as in server-side rendering, this method only runs the `onError`
+   * callbacks.
+   * @param {import("./params.js").Given<Params>} [params] Replaces the `params` option.
    */
   connect(params) {
     this._disconnect(true);
@@ -167,12 +192,13 @@ export class Socket {
   }
 
   /**
-   * Disconnects, and does not reconnect until `connect` is called. The channels are kept and rejoin then. If pushes
-   * wait for a running join, the socket sends them first. `connect` ends that wait. `connect` and `reauth` fail the
-   * waiting pushes of channels that have left.
-   * @param {(() => void) | null} [callback] called when the connection is closed
-   * @param {number} [code] of the close frame
-   * @param {string} [reason] of the close frame
+   * Closes the connection and stops reconnecting. The socket keeps its channels, which rejoin on the next `connect`.
+   *
+   * If any pushes are waiting for a join that's in progress, the socket sends them before it disconnects. Calling
+   * `connect` ends that wait. If their channel has left in the meantime, `connect` and `reauth` fail those pushes.
+   * @param {(() => void) | null} [callback] Runs when the connection has closed.
+   * @param {number} [code] The close code.
+   * @param {string} [reason] The close reason.
    */
   disconnect(callback, code, reason) {
     this._disconnects.push(() => {
@@ -191,11 +217,17 @@ export class Socket {
   }
 
   /**
-   * Renews the socket's token after a change of the user's rights, and on the standalone server those of its channels.
-   * Calls their functions with `true`. Without a connection, or for a guest, the next connection gets the fresh tokens.
-   * If the token belongs to another user, the socket reconnects as that user. If a function fails, it is called again
-   * until it succeeds. To wait for the new token in all these cases, use `renewed`.
-   * @returns {Promise<boolean>} whether the server has renewed this connection in time; `onError` gets a refusal
+   * Renews the socket's token now, for example after the user's permissions have changed.
+   *
+   * The client calls your token function with `true`, so that it skips its cache, and calls it again until it succeeds.
+   * On the standalone server, the client also renews the tokens of its channels. If the socket is disconnected or the
+   * user is a guest, the next connection uses the new tokens. If the token belongs to another user, the socket
+   * reconnects as that user.
+   *
+   * To be sure that the socket is using the new token, await `renewed` instead of this method's result.
+   * @returns {Promise<boolean>} Whether the server accepted the new token in time on the current connection. The result
+   *   is also `false` if the socket has switched to another user. If the server rejects the token, `onError` reports
+   *   it.
    */
   reauth() {
     // A disconnect before this call is a logout. Its connection may still be open or closing, and delivering messages.
@@ -210,23 +242,31 @@ export class Socket {
   }
 
   /**
-   * Waits until the server has accepted the token that the latest `reauth` has asked for, in a renewal or for a new
-   * connection. From then on, the socket belongs to that token's user.
-   * @param {number} [timeout] milliseconds
-   * @returns {Promise<void>} rejects at `disconnect`, at a final refusal, and after the timeout; the socket keeps trying
-   *   after a timeout
+   * Waits until the server has accepted a token that was fetched after the latest `reauth`.
+   *
+   * ```js
+   * socket.reauth();
+   * await socket.renewed();
+   * ```
+   *
+   * The server can accept the token in a renewal or for a new connection. From then on, the socket belongs to that
+   * token's user.
+   * @param {number} [timeout] How long to wait, in milliseconds. Default: the socket's `timeout`.
+   * @returns {Promise<void>} Rejects with an `Error` if you disconnect, if the server's rejection is final, or if the
+   *   wait times out. After a timeout, the socket keeps trying, and you can call `renewed` again.
    */
   renewed(timeout = this.timeout) {
     return this._token.whenAccepted(timeout);
   }
 
   /**
+   * Creates a channel for a topic. Call the channel's `join` method to join the topic.
    * @template {import("./channel.js").Topic} [T=any] the messages of the topic, if the socket has no routes
    * @template {Topics<R>} [N=Topics<R>]
    * @param {N} topic
-   * @param {ChannelArguments<R, Messages<R, N, T>["join"]["payload"]>} rest the payload of the join, or a function that
-   *   is called for each join, and before its token expires; and `{history}`, which says which earlier
-   *   messages the channel gets
+   * @param {ChannelArguments<R, Messages<R, N, T>["join"]["payload"]>} rest The join payload and the options. The
+   *   payload can be a function, which the client calls for each join and before the payload's token expires. The
+   *   `history` option selects which earlier messages the channel receives: `false`, `true` or `{ last, at, self }`.
    * @returns {Channel<Messages<R, N, T>>}
    */
   channel(topic, ...[params, options]) {
@@ -237,10 +277,10 @@ export class Socket {
   }
 
   /**
-   * Sends a message, or buffers it until the connection opens.
+   * Sends a raw message, or buffers it until the connection opens. To send an event, use `Channel.push` instead.
    * @param {Message} message
-   * @param {Channel} [_channel] the sending channel; only passed for applications that wrap this method
-   * @returns {boolean} false if the buffer is full
+   * @param {Channel} [_channel] The sending channel. It's passed only for applications that wrap this method.
+   * @returns {boolean} `false` if the buffer is full.
    */
   push(message, _channel) {
     const { conn } = this;
@@ -260,12 +300,17 @@ export class Socket {
     return hasRoom;
   }
 
-  /** @param {() => void} callback @returns {CallbackRef} */
+  /**
+   * Runs the callback whenever a connection opens. Returns a ref for `off`.
+   * @param {() => void} callback
+   * @returns {CallbackRef}
+   */
   onOpen(callback) {
     return this._callbacks.add("open", callback);
   }
 
   /**
+   * Runs the callback with the `code` and `reason` whenever a connection closes. Returns a ref for `off`.
    * @template {Closed} [E=Closed] code for phoenix.js may declare a `CloseEvent`
    * @param {(closed: E) => void} callback
    * @returns {CallbackRef}
@@ -275,21 +320,37 @@ export class Socket {
   }
 
   /**
+   * Runs the callback with `{ source, reason, cause }` whenever an error occurs. Returns a ref for `off`.
+   *
+   * The `reason` is one of the following:
+   *
+   * - `connection_error`: The connection or a connection attempt failed, or your token function threw during an
+   *   attempt.
+   * - `token_refused`: The server rejected even a fresh token. Ask the user to log in.
+   * - `reauth_error`: A token renewal failed.
+   * - `bad_message`: The client couldn't decode a message from the server.
    * @template [E={source: "transport", reason: string, cause?: any}] code for phoenix.js may declare another type
-   * @param {(error: E, transport: any, established: number) => void} callback the last argument is the number of
-   *   connections that have opened so far. The reason `token_refused` means that the server refuses even a fresh token.
+   * @param {(error: E, transport: any, established: number) => void} callback Its last argument is the number of
+   *   connections that have opened so far.
    * @returns {CallbackRef}
    */
   onError(callback) {
     return this._callbacks.add("error", callback);
   }
 
-  /** @param {(message: Message) => void} callback @returns {CallbackRef} */
+  /**
+   * Runs the callback for every message on every topic, including protocol messages. Returns a ref for `off`.
+   * @param {(message: Message) => void} callback
+   * @returns {CallbackRef}
+   */
   onMessage(callback) {
     return this._callbacks.add("message", callback);
   }
 
-  /** @param {CallbackRef[]} refs of callbacks to remove */
+  /**
+   * Removes callbacks.
+   * @param {CallbackRef[]} refs The refs that `onOpen`, `onClose`, `onError` or `onMessage` returned.
+   */
   off(refs) {
     for (const event of ["open", "close", "error", "message"]) {
       for (const ref of refs) this._callbacks.remove(event, ref ?? 0);
@@ -297,9 +358,9 @@ export class Socket {
   }
 
   /**
-   * Measures a round trip to the server.
+   * Measures the round-trip time to the server, and passes it to the callback in milliseconds.
    * @param {(rttMs: number) => void} callback
-   * @returns {boolean} false if not connected
+   * @returns {boolean} `false` if the socket is disconnected.
    */
   ping(callback) {
     const connected = this.isConnected();
@@ -307,22 +368,29 @@ export class Socket {
     return connected;
   }
 
+  /** Returns whether the connection is open. */
   isConnected() {
     return this.conn?.readyState === OPEN && this.conn.protocol !== REFUSAL;
   }
 
-  /** @returns {"connecting" | "open" | "closing" | "closed"} */
+  /**
+   * Returns the state of the connection.
+   * @returns {"connecting" | "open" | "closing" | "closed"}
+   */
   connectionState() {
     return STATES[this.conn?.readyState ?? (this._connector.needsParams ? CONNECTING : CLOSED)] ?? "closed";
   }
 
-  /** The URL of the latest connection. Before the first connection, it lacks params that come from a function. */
+  /**
+   * Returns the URL of the most recent connection. Before the first connection, the URL omits any params that come from
+   * a function.
+   */
   endPointURL() {
     const params = { ...(this._connector.params ?? this.params), vsn: this.vsn };
     return endPointURL(this.endPoint, this.history ? { ...params, phx_history: 1 } : params);
   }
 
-  /** The scheme of the connection's URL: "ws" or "wss". */
+  /** Returns the scheme of the connection's URL, `"ws"` or `"wss"`. */
   protocol() {
     return /** @type {string} */ (this.endPointURL().split(":")[0]);
   }
@@ -332,21 +400,26 @@ export class Socket {
     return String(++this._ref);
   }
 
-  /** The transport for long polling, to which the socket falls back. */
+  /** Returns the long-polling transport that the socket falls back to. */
   getLongPollTransport() {
     return LongPoll;
   }
 
-  /** Uses another transport from now on, and reconnects. @param {Transport} transport */
+  /**
+   * Switches to another transport and reconnects immediately.
+   * @param {Transport} transport
+   */
   replaceTransport(transport) {
     this._connector.replaceTransport(transport);
   }
 
+  /** Returns whether logging is enabled. */
   hasLogger() {
     return Boolean(this.logger);
   }
 
   /**
+   * Passes a line to the socket's logger, if it has one.
    * @param {string} kind
    * @param {string} message
    * @param {any} [data]
@@ -355,7 +428,10 @@ export class Socket {
     callSafely(() => this.logger?.(kind, message, data));
   }
 
-  /** @param {Channel} channel is removed from the socket; `channel.leave` does this by itself */
+  /**
+   * Removes a channel from the socket. `Channel.leave` does this automatically.
+   * @param {Channel} channel
+   */
   remove(channel) {
     const { member } = channel;
     this.channels = this.channels.filter((other) => other.member.id !== member.id);

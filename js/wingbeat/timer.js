@@ -54,8 +54,9 @@ export class Timer {
   }
 
   /**
-   * Starts the timer for the next retry. Replaces a running one.
-   * @param {any} [retryAfterMs] the time that the server asks for; it is added to the delay, with up to 50 % more
+   * Starts the timer for the next retry, replacing any running timer.
+   * @param {any} [retryAfterMs] The delay that the server requested. It's increased by up to 50% and added to the usual
+   *   delay.
    */
   scheduleTimeout(retryAfterMs) {
     const wait = retryAfterMs > 0 ? Math.min(retryAfterMs, MAX_RETRY_AFTER_MS) * (1 + Math.random() / 2) : 0;

@@ -71,6 +71,10 @@ const CREDENTIALS = "_wingbeat_credentials";
 /** @type {Answer} */
 const NO_ANSWER = { status: 0 };
 
+/**
+ * A transport that carries messages over ordinary HTTP requests, for networks that block WebSockets. To use it only
+ * when needed, set the socket's `longPollFallbackMs` option. To always use it, pass it as `transport`.
+ */
 export class LongPoll {
   /** No heartbeats are needed, because a poll fails if the server is gone. */
   skipHeartbeat = true;
