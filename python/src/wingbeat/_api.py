@@ -18,28 +18,44 @@ from wingbeat._stream import Stream
 
 
 class Api:
-    """Calls the HTTP API of a Wingbeat server.
+    """A client for a Wingbeat server's HTTP API.
 
         api = Api("http://127.0.0.1:4000", os.environ["WINGBEAT_API_KEY"])
         api.broadcast("inbox:7", "mail", {"unread": 3})
 
-    Create one for your program. Threads can share it, and it keeps working after a fork.
-
-    A call is retried after a failed connection, after the statuses 408, 429, 502, 503 and 504, and when it has had no
-    response for half of `timeout`. After a call has timed out, each later call waits at most a tenth of the timeout,
-    until Wingbeat responds again. Calls that remove users always get the full timeout.
-
-    Up to 32 ordinary calls run at a time, and up to 128 that remove users. Further calls wait, and their timeout starts
-    with their turn.
+    Create one at module level, and share it across your program. It's thread-safe, and each process opens its own
+    connections after a fork, so you don't need a hook for gunicorn's `--preload` or Celery's prefork pool. Calls block,
+    so use `AsyncApi` in async code.
 
     A call that fails raises `WingbeatError`, as does a value that the server would reject. An argument of the wrong
-    type raises `TypeError`. An empty list of users or topics does nothing.
+    type raises `TypeError`. Passing an empty list of users or topics does nothing.
+
+    **Retries.** A call retries after a connection failure and after the statuses 408, 429, 502, 503 and 504, until
+    `timeout` has passed. Every attempt of a broadcast or batch carries the same idempotency key. If the server's
+    `Retry-After` header asks for a wait that would exceed the timeout, the call fails immediately.
+
+    If an attempt gets no response within half the timeout, the call retries on a new connection. A connection that has
+    been idle for 30 seconds is never reused, because a firewall may have dropped it.
+
+    **Outages.** After a call has timed out, each later call waits at most a tenth of the timeout, until Wingbeat
+    responds again. This keeps an outage from tying up your web workers. Calls that remove users always get the full
+    timeout, and so does the first call after a minute without a timeout.
+
+    **Concurrent calls.** An `Api` sends up to 32 requests at a time, and further calls wait in order. Calls that remove
+    users can take a second each, so they have a separate limit of 128 and never hold up a broadcast.
+
+    A call's timeout starts when its turn comes. If the server stops responding, calls that have waited longer than the
+    timeout fail without being sent. If a burst exceeds the server's rate limit, its calls keep retrying for up to 60
+    seconds, as long as some of them succeed.
 
     Args:
-        url: Where the server listens, without `/api`. It may have a path. Proxy variables are ignored.
-        key: The server's API key.
-        timeout: The seconds that a whole call may take, with all its retries and pages; at most 60.
-        encoder: Writes payloads as JSON, such as `DjangoJSONEncoder`. The default adds only UUIDs to JSON's types.
+        url: The server's base URL without `/api`. It can have a path prefix. Variables such as `HTTPS_PROXY` are
+            ignored.
+        key: One of the server's API keys. A trailing line ending is ignored.
+        timeout: How many seconds a whole call may take, including its retries and all pages of a list. The default is
+            5, and the maximum is 60.
+        encoder: The JSON encoder for payloads, such as `DjangoJSONEncoder`. The default supports JSON's own types and
+            UUIDs.
     """
 
     @hides_arguments
@@ -50,100 +66,133 @@ class Api:
         self._backend: PerProcess[Backend] = PerProcess(partial(Session, self._settings))
 
     def broadcast(self, topics: Topics, event: str, payload: Mapping[str, Any] | None = None) -> None:
-        """Send a message to all members of a topic, or of each topic in a list of up to 1,000.
+        """Send a message to all members of one topic, or of each topic in a list of up to 1,000.
 
-        A retry does not send the message twice, unless its topic has no history and the retry reaches another node
-        or a restarted one.
+        The call succeeds even if no one has joined. A payload that JSON can't represent, such as one that contains
+        `NaN` or a set, raises an error before anything is sent.
+
+        A retry doesn't send the message twice, unless the topic has no history and the retry reaches a different or
+        restarted node.
         """
         self._backend.get().run(operations.broadcast(topics, event, payload, self._settings.encoder))
 
     def batch(self, messages: Iterable[Mapping[str, Any]]) -> None:
-        """Send up to 1,000 messages in order, either all or none.
+        """Send up to 1,000 messages in order. The server sends either all of them or none.
 
-        Each message is a mapping with `topic`, `event` and optionally `payload`.
+        Each message is a mapping with a `topic`, an `event` and an optional `payload`. A batch is never split, so keep
+        it under the server's limit of 512 KiB.
         """
         self._backend.get().run(operations.batch(messages, self._settings.encoder))
 
     def revoke(self, users: Users) -> None:
-        """Log out a user, or up to 1,000: close their connections, and reject the tokens that they have now.
+        """Log users out by closing their connections and revoking all their existing tokens.
 
-        The call takes up to a second.
+        The call accepts one user or a list of up to 1,000, and can take up to a second.
         """
         self._backend.get().run(operations.revoke(users))
 
     def revoke_topics(self, users: Users, topics: Topics) -> None:
-        """Remove users from topics, where the tokens that they have now no longer count. They stay connected.
+        """Remove users from topics, and revoke their existing tokens for those topics.
 
-        A call takes up to 1,000 pairs of a user and a topic, and up to a second. A topic cannot be a pattern.
+        The users stay connected. The call accepts up to 1,000 user-topic pairs, and can take up to a second. Topics
+        must be exact names, not patterns.
         """
         self._backend.get().run(operations.revoke_topics(users, topics))
 
     def disconnect(self, user: User) -> None:
-        """Close all connections of a user. The clients reconnect with the tokens that they have."""
+        """Close a user's connections. The clients reconnect with the same token."""
         self._backend.get().run(operations.disconnect(user))
 
     def kick(self, user: User, topic: str) -> None:
-        """Remove all connections of a user from a topic. They can rejoin, which `revoke_topics` prevents."""
+        """Remove a user from a topic. The user can rejoin with the same token, which `revoke_topics` prevents."""
         self._backend.get().run(operations.kick(user, topic))
 
     def presence(self, topic: str) -> dict[str, Any]:
-        """Return everybody who is listed in a topic, as `{user: {"metas": [...]}}` with one meta for each client."""
+        """Return a topic's presence list as `{user: {"metas": [...]}}`, with one meta per client."""
         return self._backend.get().run(operations.presence(topic))
 
     def online(self) -> set[str]:
-        """Return the IDs of all users who are online. The server needs `--webhook` to track them."""
+        """Return the IDs of all users who are online. This method requires the server's `--webhook` option."""
         return self._backend.get().run(operations.online())
 
     def topic_info(self, topic: str) -> dict[str, Any]:
-        """Return the number of a topic's `members`, and the state of its `history`. Each call asks all nodes."""
+        """Return a topic's number of `members` and details of its `history`. Each call queries all nodes."""
         return self._backend.get().run(operations.topic_info(topic))
 
     def user_info(self, user: User) -> dict[str, Any]:
-        """Return a user's `connections`, each with its node and its topics. Each call asks all nodes."""
+        """Return a user's `connections`, each with its node and topics. Each call queries all nodes."""
         return self._backend.get().run(operations.user_info(user))
 
     def begin_answer(self, topic: str, *, continues: bool = False) -> Ticket:
-        """Begin an answer in a chat's topic, which ends any running one. Return its ticket, for `stream` and pages.
+        """Begin an AI answer in a chat's topic, and end any answer that is running there.
+
+        The result is a ticket, which is plain JSON. Return it to the page, and pass all of it to the job that calls
+        `stream`.
 
         Args:
-            topic: A topic with a history. Use the same one for all answers of a chat.
-            continues: Whether the answer adds to the message of the previous one, such as after a tool's approval.
+            topic: A topic with history. Use the same topic for all answers in a chat.
+            continues: Whether the answer adds to the previous answer's message, such as after a tool approval.
         """
         return self._backend.get().run(operations.begin_answer(topic, continues))
 
     def find_answer(self, topic: str) -> Ticket | None:
-        """Return a ticket with which a page can read the topic's running answer, or None if no answer is running."""
+        """Return a ticket that lets a page read the topic's running answer, or `None` if no answer is running."""
         return self._backend.get().run(operations.find_answer(topic))
 
     def stop_answer(self, ticket: Ticket | str, reason: str = "user") -> None:
-        """Stop a topic's latest answer, or the answer of a ticket, in whichever process it runs.
+        """Stop a topic's latest answer, or the answer of a ticket, no matter which process is streaming it.
 
-        Stop is final: a job that starts later, or is retried, does nothing. It has no effect on a complete answer.
-        Pages and `on_end` get the reason, which may have up to 256 bytes.
+        Stop is final, so a job that starts late or is retried does nothing. Stopping a complete answer has no effect.
+        Pages and `on_end` receive the reason, which can have up to 256 bytes.
         """
         self._backend.get().run(operations.stop_answer(ticket, reason))
 
     def stream(
         self, ticket: Ticket | str, chunks: Iterable[Chunk], *, on_end: Callable[[Ending], object] | None = None
     ) -> Ending:
-        """Send an answer while it is produced, for pages that read it with `resumableFetch`. Return how it ended.
+        """Stream an AI answer to pages while it's generated, and return how it ended.
 
-        The answer is `ok` only if the iterator ends normally. If it raises an exception, the answer fails and the call
-        raises that exception. Pages learn only the reason `error` or `cancelled`, or that of an `AnswerFailed`.
+            ticket = api.begin_answer("answer:7:chat-1")
+            ending = api.stream(ticket, chunks, on_end=save)
 
-        After a Stop, a newer answer or a retry of the same ticket, the iterator is closed at its next chunk. It never
-        starts if the ticket's answer is already stopped, complete or superseded.
+        Pages read the answer with `resumableFetch`. The ending has an `end` and a `reason`:
+
+        - If the iterator ends normally, the answer is `ok`.
+        - After `stop_answer`, it's `stopped`, with the Stop's reason.
+        - If a newer answer begins, it's `stopped`, with the reason `superseded`.
+        - If a retry of the same ticket starts, it's `failed`, with the reason `superseded`. `on_end` is skipped.
+        - If the iterator raises an exception, the answer is `failed` and the call raises that exception. The reason is
+          that of an `AnswerFailed`, `cancelled` for a cancellation, or `error` for anything else.
+        - After `close`, it's `failed`, with the reason `cancelled`, and the call raises `WingbeatError`.
+
+        If the ticket's answer is already stopped, complete or superseded, the call returns that ending without reading
+        the iterator or calling `on_end`.
+
+        **How a worker stops.** The call checks the answer's state before it starts, four times per second while it
+        streams, and before `on_end`. When it has to quit, it closes the iterator at its next chunk.
+
+        If the call can't read the state, such as during an outage, it keeps streaming, and a Stop takes effect later.
+        The first check waits at most 250 ms, and the last one a second. A worker that is cut off can therefore call
+        `on_end` after its retry has finished, so don't let `on_end` overwrite an answer that is stored as `ok`.
+
+        **Delays and outages.** Text that follows a pause is sent immediately, and steady text every 100 ms. All answers
+        of an `Api` share their requests, and slow down to stay under 5,000 pieces per second, which is half of the
+        server's rate limit.
+
+        While Wingbeat is unreachable, the call keeps reading the iterator and buffers up to 16 MiB. It retries after
+        every failure except a 400, 403 or 413, which the text itself may have caused.
 
         Args:
-            ticket: The result of `begin_answer`. A topic with a history instead begins a new answer in that topic.
-            chunks: Strings, or bytes in UTF-8. A character may be split between chunks. Invalid text becomes U+FFFD.
-            on_end: Gets the ending before pages do, so store the answer here. It is skipped if the iterator never
-                started, or a retry has replaced this attempt. If it raises an exception, the answer is not `ok`.
+            ticket: The result of `begin_answer`. If you pass a topic with history instead, the call begins a new answer
+                in that topic.
+            chunks: Strings or UTF-8 bytes. A character can be split across chunks. Invalid text becomes U+FFFD.
+            on_end: Receives the ending before pages do, so store the answer here. If it raises an exception, the call
+                raises it too, and an answer that would have been `ok` fails.
 
         Raises:
-            WingbeatError: The `Api` was closed. Or text was not delivered, in which case the iterator and `on_end`
-                have run first: the server rejected a piece, more than 16 MiB had to wait during an outage, or the
-                server was still unreachable `timeout` seconds after the end.
+            WingbeatError: The `Api` was closed, or some text couldn't be delivered. Text is lost if the server rejects
+                a piece, if the buffer overflows, or if the server is still unreachable `timeout` seconds after the
+                answer ends. In these cases, the iterator and `on_end` finish first.
         """
         if not is_list(chunks):
             raise wrong_type("chunks", "an iterator of strings or bytes (an async one needs AsyncApi)", chunks)
@@ -151,9 +200,11 @@ class Api:
         return Relay(backend.sender, backend.poller, Stream(ticket, on_end)).run(chunks, on_end)
 
     def close(self) -> None:
-        """Fail the answers that are still streaming, and close the connections. A later call reconnects.
+        """Fail the answers that are still streaming, and close the connections.
 
-        It waits up to `timeout` for the answers' `on_end`, and as long again for their last pieces.
+        You need to call this method on shutdown only if you stream answers, so that `on_end` can store their partial
+        text. It waits up to `timeout` for the `on_end` callbacks, and as long again for the last pieces. If you use the
+        `Api` afterward, it reconnects.
         """
         self._backend.get().close()
 

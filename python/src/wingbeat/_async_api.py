@@ -18,15 +18,17 @@ from wingbeat._stream import Stream
 
 
 class AsyncApi:
-    """Calls the HTTP API of a Wingbeat server from asyncio. It has the arguments, methods and rules of `Api`.
+    """Like `Api`, but for asyncio. It has the same arguments, methods and retry rules.
 
         api = AsyncApi("http://127.0.0.1:4000", os.environ["WINGBEAT_API_KEY"])
         await api.broadcast("inbox:7", "mail", {"unread": 3})
 
-    It belongs to no event loop, so you can create it on import, and you need not close it. Each loop gets its own
-    connections and limits. A canceled call makes no further attempt, but the current one may still take effect.
+    An `AsyncApi` isn't tied to an event loop, so you can create it at import time. Each loop gets its own connections
+    and its own limits on concurrent calls. You don't need to close it unless you stream answers.
 
-    A list of users, topics or messages may also be an async iterable, such as a Django queryset.
+    If you cancel a call, it stops retrying, but the attempt in progress may still take effect.
+
+    In place of a list of users, topics or messages, you can pass an async iterable, such as a Django queryset.
     """
 
     @hides_arguments
@@ -42,7 +44,7 @@ class AsyncApi:
         await self._backend.get().run(operation)
 
     async def batch(self, messages: Iterable[Mapping[str, Any]]) -> None:
-        """Send up to 1,000 messages in order, either all or none. See `Api.batch`."""
+        """Send up to 1,000 messages in order, either all of them or none. See `Api.batch`."""
         operation = operations.batch(await _listed(messages), self._settings.encoder)
         await self._backend.get().run(operation)
 
@@ -51,7 +53,7 @@ class AsyncApi:
         await self._backend.get().run(operations.revoke(await _listed(users)))
 
     async def revoke_topics(self, users: Users, topics: Topics) -> None:
-        """Remove users from topics, and keep them out. See `Api.revoke_topics`."""
+        """Remove users from topics, and revoke their existing tokens for those topics. See `Api.revoke_topics`."""
         await self._backend.get().run(operations.revoke_topics(await _listed(users), await _listed(topics)))
 
     async def disconnect(self, user: User) -> None:
@@ -63,7 +65,7 @@ class AsyncApi:
         await self._backend.get().run(operations.kick(user, topic))
 
     async def presence(self, topic: str) -> dict[str, Any]:
-        """Return everybody who is listed in a topic. See `Api.presence`."""
+        """Return a topic's presence list. See `Api.presence`."""
         return await self._backend.get().run(operations.presence(topic))
 
     async def online(self) -> set[str]:
@@ -71,7 +73,7 @@ class AsyncApi:
         return await self._backend.get().run(operations.online())
 
     async def topic_info(self, topic: str) -> dict[str, Any]:
-        """Return the number of a topic's members, and the state of its history. See `Api.topic_info`."""
+        """Return a topic's number of members and details of its history. See `Api.topic_info`."""
         return await self._backend.get().run(operations.topic_info(topic))
 
     async def user_info(self, user: User) -> dict[str, Any]:
@@ -97,13 +99,14 @@ class AsyncApi:
         *,
         on_end: Callable[[Ending], object] | None = None,
     ) -> Ending:
-        """Send an answer while it is produced, and return how it ended. See `Api.stream`.
+        """Stream an AI answer to pages while it's generated, and return how it ended. See `Api.stream`.
 
-        A Stop, a newer answer, a retry and `close` cancel the iterator at once. If this call is canceled, such as by
-        `asyncio.timeout`, the answer fails with the reason `cancelled`. `on_end` still runs, for up to `timeout`.
+        A Stop, a newer answer, a retry or `close` cancels an async iterator immediately. If this call is canceled, for
+        example by `asyncio.timeout`, the answer fails with the reason `cancelled`. `on_end` still runs, for up to
+        `timeout` seconds.
 
-        `on_end` may be async. An async iterator or a list needs no thread. Any other iterator gets one of its own,
-        because it may block.
+        `on_end` can be sync or async. An async iterator or a list is read on the event loop. Any other iterator gets
+        its own thread, because it may block.
         """
         if not isinstance(chunks, AsyncIterable) and not is_list(chunks):
             raise wrong_type("chunks", "an iterator of strings or bytes", chunks)
@@ -112,7 +115,7 @@ class AsyncApi:
         return await relay.run(chunks, on_end, self._settings.timeout)
 
     async def close(self) -> None:
-        """Wait for this event loop's running calls, and close as `Api.close` does."""
+        """Like `Api.close`, but first wait for this event loop's running calls."""
         await self._backend.get().close()
 
     async def __aenter__(self) -> Self:

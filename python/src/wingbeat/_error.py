@@ -6,15 +6,16 @@ from wingbeat._arguments import text
 
 
 class WingbeatError(Exception):
-    """A call was rejected, or the server could not be reached in time.
+    """The error for a call that was rejected, or that couldn't reach the server in time.
 
     Attributes:
-        code: The server's `error`, such as `invalid` or `rate_limited`. It is `timeout` if no response came in time,
-            and `connection` if the connection failed or the response was not Wingbeat's, such as a proxy's 502.
-        status: The HTTP status of the last attempt, or None if it got no response. A call that the package rejects
-            before sending has the code and the status that the server would return.
-        retry_after: The seconds that the last response asked to wait, or None.
-        maybe_done: Whether the call may have taken effect despite the error.
+        code: The server's `error` value, such as `invalid` or `rate_limited`. It's `timeout` if no response arrived in
+            time, or `connection` if the connection failed or the response came from a proxy.
+        status: The HTTP status of the last attempt, or `None` if it got no response. If the package rejects a call
+            before sending it, the error has the code and status that the server would return.
+        retry_after: The retry delay that the server requested, in seconds, or `None` if it didn't request one.
+        maybe_done: Whether the call may have taken effect despite the error. If no attempt of an API call was written
+            to a connection, this is false and the message says that the call "was never sent".
     """
 
     def __init__(
@@ -42,7 +43,9 @@ class WingbeatError(Exception):
 
 
 class AnswerFailed(Exception):
-    """Raise this in the iterator of `stream` to tell pages why the answer failed. They see no other error's text.
+    """An error that tells pages why an answer failed. Raise it in the iterator that you pass to `Api.stream`.
+
+    Pages never see the text of any other error.
 
     Attributes:
         reason: A short code that the page can turn into a message, such as `quota`. Pages get its first 256 bytes.

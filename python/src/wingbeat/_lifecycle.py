@@ -20,7 +20,7 @@ End: TypeAlias = Literal["ok", "stopped", "failed"]
 
 
 class Ticket(TypedDict):
-    """Names one answer. It is plain JSON, so you can return it to the page and pass it through a job queue."""
+    """Identifies one answer. It's plain JSON, so you can return it to the page and pass it through a job queue."""
 
     topic: str
     answer: str

@@ -38,24 +38,28 @@ def sign_token(
     claims: Mapping[str, Any] | None = None,
     issued_at: float | datetime | None = None,
 ) -> str:
-    """Sign a token with which a user's client connects.
+    """Sign a token that a user's client can connect with. This doesn't make a request to the server.
 
         token = sign_token(os.environ["WINGBEAT_JWT_SECRET"], user.id, topics={"team:1": ["presence"]})
 
     Args:
-        secret: The server's `--jwt-secret`, or the decoded bytes of its `--jwt-secret-base64`. A string may end with
-            the line ending of its file.
-        user: The ID of the user: a string, an integer or a UUID.
-        lifetime: The seconds from `issued_at` until the token expires.
-        topics: Maps exact topic names to permissions: `join`, `watch`, `presence` or `send`.
-        patterns: Maps patterns, such as `doc:*` or `inbox:{sub}`, to permissions. Never build one from user input.
-        info: What other users see in presence lists.
-        claims: Further claims, such as `aud`, or those that the patterns of `--allow` name.
-        issued_at: A datetime or the result of `time.time()`; the default is now. Take it before you read the user's
-            permissions, so that a revocation in between also covers this token. A naive datetime is local time.
+        secret: The server's `--jwt-secret`, or the decoded bytes of its `--jwt-secret-base64`. A string's trailing line
+            ending is ignored.
+        user: The user's ID, as a string, an integer or a UUID.
+        lifetime: The number of seconds from `issued_at` until the token expires. The default is 600.
+        topics: The permissions for each topic, by its exact name. The permissions are `join`, `watch`, `presence` and
+            `send`. A name that contains `*` or `{sub}` raises an error.
+        patterns: The permissions for each pattern, such as `doc:*` or `inbox:{sub}`. Never build a pattern from user
+            input.
+        info: The data that other users see in presence lists.
+        claims: Additional claims, such as `aud` or any claims used in the server's `--allow` patterns.
+        issued_at: The signing time, as a `datetime` or the result of `time.time()`. The default is now. Record this
+            time before you look up the user's permissions, so that a revocation during the lookup also covers this
+            token. A naive `datetime` is read as local time.
 
     Raises:
-        TypeError, ValueError: An argument is invalid, or cannot be written as JSON.
+        TypeError, ValueError: An argument is invalid or can't be written as JSON, or the token would exceed the
+            server's limits.
     """
     key = secret if isinstance(secret, bytes) else secret_text("secret", secret).encode()
     if len(key) < _MIN_SECRET_BYTES:

@@ -53,7 +53,10 @@ class _Fake:
         self._answers = _Answers(self)
 
     def streamed(self, topic: str) -> str:
-        """Return the text so far of the topic's latest answer and attempt, or an empty string."""
+        """Return the text so far of the topic's latest answer, or an empty string.
+
+        After a retry, this is the text of the latest attempt.
+        """
         pieces = self._pieces(topic)
         state = state_after(pieces) or State("")
         latest = (state.answer, state.attempt)
@@ -65,7 +68,11 @@ class _Fake:
         return Ending(end=state.end, reason=state.reason) if state and state.end else None
 
     def fail(self, error: WingbeatError | None = None, times: int | None = None) -> None:
-        """Make the next `times` calls fail at once, or all calls until `reset`. The default code is `connection`."""
+        """Make calls fail immediately, without retries.
+
+        By default, every call fails with the code `connection` until you call `reset`. Pass `times` to fail only that
+        many calls.
+        """
         if error is not None and not isinstance(error, WingbeatError):
             raise wrong_type("error", "a WingbeatError", error)
         if times is not None and type(times) is not int:
@@ -76,7 +83,7 @@ class _Fake:
         self._failures_left = times
 
     def reset(self) -> None:
-        """Forget all messages, calls, presences and online users, and stop failing."""
+        """Clear all messages, calls, presences and online users, and stop failing."""
         self.messages = []
         self.calls = []
         self.presences = {}
@@ -224,7 +231,25 @@ class _AsyncBackend:
 
 
 class FakeApi(_Fake, Api):
-    """An `Api` that records its calls in memory. It takes the arguments of `Api`, but needs none of them."""
+    """A fake `Api` for your tests, which records what your code sends.
+
+        fake = FakeApi()
+        fake.broadcast("inbox:7", "shipped", {"order": 12})
+        assert fake.messages == [{"topic": "inbox:7", "event": "shipped", "payload": {"order": 12}}]
+
+    The fake has the same methods and argument checks as `Api`. It accepts the arguments of `Api`, but needs none of
+    them. It manages answers as the server does, so a test can begin, stop and retry them. Workers learn of a change
+    immediately, and no answer is ever `lost`.
+
+    Use `streamed` and `ending` to check an answer, `fail` to simulate an outage, and `reset` to start over.
+
+    Attributes:
+        messages: The broadcasts so far, one for each topic, with the payload as a client would receive it. The pieces
+            of a streamed answer have the event `piece`.
+        calls: The kicks, disconnects and revocations so far, each with the `route` and `body` of its request.
+        presences: The list that `presence` returns for each topic. It's empty until you set it.
+        online_users: The users that `online` returns. It's empty until you set it.
+    """
 
     @hides_arguments
     def __init__(
@@ -236,7 +261,7 @@ class FakeApi(_Fake, Api):
 
 
 class FakeAsyncApi(_Fake, AsyncApi):
-    """An `AsyncApi` that records its calls in memory, as `FakeApi` does."""
+    """Like `FakeApi`, but replaces an `AsyncApi`."""
 
     @hides_arguments
     def __init__(

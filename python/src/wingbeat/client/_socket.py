@@ -22,7 +22,7 @@ logger = logging.getLogger("wingbeat.client")
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """An event of a topic. The payload is parsed JSON, or `bytes` if the frame was binary."""
+    """An event received on a topic. The payload is parsed JSON, or `bytes` for a binary message."""
 
     topic: str
     event: str
@@ -37,15 +37,31 @@ class Socket:
             async for message in socket:
                 print(message.topic, message.event, message.payload)
 
-    `token` is a function, sync or async, that returns a token. The socket calls it for each connection and renewal.
+    The socket connects in the background and never gives up. It logs each failure to the `wingbeat.client` logger and
+    retries with backoff. Use a socket in only one `async with` block, and only from its event loop's thread.
 
-    Like `Api`, the socket ignores proxy variables such as `HTTPS_PROXY`. To use a proxy, pass its URL as `proxy`.
+    Messages from all topics go into one ordered queue, which you read with `async for`. In addition to your
+    application's events, the loop receives join replies (`phx_reply`), `phx_error` and `phx_close`. A lost connection
+    appears as a `phx_close` on the `phoenix` topic.
 
-    The socket reads in the background and queues up to 16 MiB, so the loop's body may await slow work. Besides the
-    application's events, the loop gets the replies to joins (`phx_reply`), `phx_error` and `phx_close`.
-    A lost connection is `phx_close` on the topic `phoenix`.
+    **Slow work.** The socket keeps reading in the background, so the loop's body can await for as long as it needs to.
+    The queue holds 16 MiB. If a message arrives and there's no room for it, the socket starts dropping that topic's
+    messages and queues a `phx_error` with the reason `overflow`. The connection stays open, and pushes still work.
 
-    Use a socket in one `async with` block, and only from the thread of its event loop.
+    The socket rejoins the topic once the queue is half empty and all pushes to that topic have received replies. If the
+    topic has history, you then receive the dropped broadcasts, or a gap if they are no longer in the history. Any other
+    dropped messages are lost.
+
+    A busy topic can fill the queue and cause a quiet topic's messages to be delayed or dropped, so use a separate
+    `Socket` for any time-sensitive topic.
+
+    Args:
+        url: The socket's full URL, such as `ws://127.0.0.1:4000/socket`.
+        token: A sync or async function that returns a token. The socket calls it for each connection and renewal. A
+            sync function runs in a thread, so it can safely block. If a call raises an exception or takes longer than
+            10 seconds, the socket logs the failure and retries. For public topics, omit this argument.
+        proxy: The URL of a proxy, such as `http://proxy:3128`. Like `Api`, the socket ignores `HTTPS_PROXY` and similar
+            environment variables.
     """
 
     @hides_arguments
@@ -61,7 +77,7 @@ class Socket:
         self._task: asyncio.Task[None] | None = None
 
     async def __aenter__(self) -> Self:
-        """Starts to connect, and does not wait for the server."""
+        """Start connecting, without waiting for the server."""
         if self._task:
             raise RuntimeError("a Socket can be entered only once; create a new one")
         self._task = asyncio.create_task(self._stay_connected(), name=f"wingbeat {self._address}")
@@ -69,7 +85,7 @@ class Socket:
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        """Closes the connection. Pushes that have no reply yet fail."""
+        """Close the connection. Pushes that haven't received a reply fail."""
         assert self._task
         self._task.cancel()
         await asyncio.wait([self._task])
@@ -91,12 +107,18 @@ class Socket:
     def join(
         self, topic: str, params: Mapping[str, Any] | None = None, *, history: bool | None = None, last: int = 0
     ) -> None:
-        """Joins a topic, and retries until the server accepts. Each reply arrives as a `phx_reply` message.
+        """Join a topic, and keep retrying until the server accepts the join.
 
-        If the topic has a history, each rejoin gets the broadcasts that were missed, and a gap is logged. With
-        `history=True`, the loop gets `phx_history` messages instead, which report gaps. `history=False` turns catching
-        up off. `last` implies `history=True`, and asks for that many recent broadcasts at the first join and after a
-        gap. A repeated call with the same arguments does nothing.
+        This method returns immediately. Each reply arrives as a `phx_reply` message. Calling the method again with the
+        same arguments does nothing.
+
+        Args:
+            topic: The topic's name.
+            params: The join payload.
+            history: By default, if the topic has history, each rejoin delivers the missed broadcasts, and a gap is
+                logged as a warning. With `True`, the loop receives `phx_history` messages instead, so you can handle
+                gaps yourself. With `False`, missed broadcasts are skipped.
+            last: How many recent broadcasts to receive on the first join and after a gap. This implies `history=True`.
         """
         if self._task and self._task.done():
             raise RuntimeError("the Socket is closed; create a new one")
@@ -110,18 +132,33 @@ class Socket:
             self._channels[topic].join(self._connection)
 
     def leave(self, topic: str) -> None:
-        """Leaves a topic, if it is joined. Its queued messages still arrive. Pushes that wait for the join fail."""
+        """Leave a topic, if it's joined.
+
+        Messages that are already in the queue still arrive. Pushes that are waiting for the join fail.
+        """
         if channel := self._channels.pop(topic, None):
             channel.leave()
 
     def push(self, topic: str, event: str, payload: object = None, *, timeout: float = 10) -> asyncio.Future[Any]:
-        """Sends an event with a JSON or `bytes` payload. Await the result to get the response in the server's reply.
+        """Send an event, and return a future for the `response` field of the server's reply.
 
-        Pushes to a topic are sent in the order of the calls, wait for the join, and are never repeated. `timeout`, in
-        seconds, includes that wait. A push that is cancelled or times out while it waits is not sent.
+        The payload is JSON, and a Rust server also accepts `bytes`. Pushes to a topic are held until it's joined, are
+        sent in the order of your calls, and are never retried. `timeout` is in seconds and includes the wait for the
+        join. A push that is canceled or times out during that wait isn't sent.
 
-        The result raises `WingbeatError`. Its `code` is the server's reason, or `timeout`, `connection`, `not_joined`
-        or `buffer_full`. If `maybe_done` is true, the server may have handled the push.
+        The result is a future rather than a coroutine, so the push is sent even if you don't await it. This also means
+        you can't pass the result to `asyncio.create_task`.
+
+        If the push fails, the future raises `WingbeatError`. Its `maybe_done` attribute tells you whether the server
+        may have handled the push, and its `code` is one of the following:
+
+        - The server's reason, such as `rate_limited`: The server rejected the push. `retry_after`, if set, is the
+          number of seconds to wait. `maybe_done` is false.
+        - `timeout`: No reply arrived in time. `maybe_done` is true if the push was sent.
+        - `connection`: The connection or channel closed before the reply arrived. `maybe_done` is true.
+        - `not_joined`: The topic was never joined, or has been left or closed. `maybe_done` is false.
+        - `buffer_full`: 16 MiB of earlier pushes are still waiting for a join or for the network. `maybe_done` is
+          false.
         """
         if event in ("phx_join", "phx_leave"):
             raise ValueError(f"{event} is reserved; call join or leave instead")
