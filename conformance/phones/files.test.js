@@ -1,4 +1,4 @@
-// The manual quotes the tested files, and Dart's tools have no complaint.
+// The manual links to the tested files, and Dart's tools have no complaint.
 
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, realpathSync } from "node:fs";
@@ -12,10 +12,9 @@ import { run, skipWithoutDart } from "./builds.js";
 const read = (path) => readFileSync(new URL(path, import.meta.url), "utf8");
 
 for (const path of ["android/WingbeatStream.java", "flutter/wingbeat_stream.dart"]) {
-  test(`the manual quotes ${path}`, () => {
-    const page = read("../../docs/guide/phones.md");
-    const afterLink = page.slice(page.indexOf(`conformance/phones/${path}`));
-    assert.equal(/^```\w+\n(.*?)^```$/ms.exec(afterLink)?.[1], read(path));
+  test(`the manual links to ${path}`, () => {
+    assert.ok(existsSync(new URL(path, import.meta.url)));
+    assert.ok(read("../../docs/guide/phones.md").includes(`(../../conformance/phones/${path})`));
   });
 }
 
