@@ -202,7 +202,7 @@ test("with a path but no page, reports one error and lets the process end", asyn
 test("types what a topic declares, and nothing else", async () => {
   await cp(beside("../node_modules/@types/phoenix"), join(home, "node_modules/@types/phoenix"), { recursive: true });
   await cp(beside("app.ts"), join(home, "app.ts"));
-  const guide = await readFile(beside("../../docs/guide/browser-client.md"), "utf8");
+  const guide = await readFile(beside("../../docs/guide/browser-reference.md"), "utf8");
   await writeFile(join(home, "guide.ts"), /^```ts\n(.*?)^```/ms.exec(guide)[1]);
   await cp(beside("hooks.ts"), join(home, "hooks.ts"));
   const reactGuide = await readFile(beside("../../docs/guide/react.md"), "utf8");
