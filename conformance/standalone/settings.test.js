@@ -29,9 +29,7 @@ test("each flag has a variable, and the help, the manual and the server know the
     const name = /^--([\w-]+)/.exec(option)[1].replaceAll("-", "_").toUpperCase();
     assert.match(option, new RegExp(`env:\\s+(WINGBEAT_)?${name}\\b`));
   }
-  const firstCells = (page) => read(`docs/guide/${page}`).match(/^\| `[^|]+/gm).join();
-  const asVariable = (_, flag) => `WINGBEAT_${flag.replaceAll("-", "_").toUpperCase()}`;
-  const listed = namesIn(firstCells("environment.md") + firstCells("server.md").replaceAll(/--([\w-]+)/g, asVariable));
+  const listed = namesIn(read("docs/guide/environment.md").match(/^\| `[^|]+/gm).join());
   assert.deepEqual(listed, namesIn(help));
   // The server checks names after the command line, which a variable alone may not pass. So it gets a slip in each.
   for (const name of listed.filter((name) => name.startsWith("WINGBEAT_"))) {

@@ -1,4 +1,6 @@
-//! `wingbeat serve --help`: its example, and the groups of its options.
+//! `wingbeat serve --help`: its example, the groups of its options, and the page of the manual that lists them.
+
+use std::collections::BTreeSet;
 
 use clap::{Args as _, Command};
 
@@ -20,6 +22,29 @@ fn options(help: &str) -> Vec<(&str, &str)> {
         }
     }
     options
+}
+
+/// The options and variables that `text` names, such as `--listen` and `WINGBEAT_LISTEN`.
+fn settings(text: &str) -> BTreeSet<&str> {
+    let words = text.split(|character: char| !character.is_ascii_alphanumeric() && !matches!(character, '-' | '_'));
+    let prefixes = ["--", "WINGBEAT_", "SUPABASE_"];
+    words.filter(|word| *word == "PORT" || prefixes.iter().any(|prefix| word.starts_with(*prefix))).collect()
+}
+
+#[test]
+fn the_manual_lists_the_same_options_and_variables_as_the_help() {
+    let help = help();
+    let mut in_help = settings(&help);
+    in_help.remove("--help");
+
+    // A setting counts as listed only if the first cell of a table row names it.
+    let rows = include_str!("../../../docs/guide/environment.md").lines().filter(|line| line.starts_with("| `"));
+    let in_manual: BTreeSet<&str> = rows.filter_map(|row| row.split('|').nth(1)).flat_map(settings).collect();
+
+    let missing: Vec<_> = in_help.difference(&in_manual).collect();
+    assert!(missing.is_empty(), "add {missing:?} to a table in docs/guide/environment.md");
+    let unknown: Vec<_> = in_manual.difference(&in_help).collect();
+    assert!(unknown.is_empty(), "docs/guide/environment.md lists {unknown:?}, but `serve --help` does not");
 }
 
 #[test]
