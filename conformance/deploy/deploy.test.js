@@ -102,7 +102,7 @@ describe("the folder deploy", { concurrency: true }, () => {
     const [{ env, lifecycle }] = spec.containers;
     const drainSeconds = Number(/^(\d+)s$/.exec(env.find(({ name }) => name === "WINGBEAT_DRAIN_TIME").value)[1]);
     assert.ok(spec.terminationGracePeriodSeconds > lifecycle.preStop.sleep.seconds + drainSeconds + 3);
-    const [, drain, timeout] = /--drain-time (\d+)s\n[^`]*^TimeoutStopSec=(\d+)$/m.exec(await read("../docs/guide/deploy.md"));
+    const [, drain, timeout] = /--drain-time (\d+)s\n[^`]*^TimeoutStopSec=(\d+)$/m.exec(await read("../docs/guide/deploy-nodes.md"));
     assert.ok(Number(timeout) > Number(drain) + 3);
   });
 

@@ -1,6 +1,6 @@
-// Tests the configurations in docs/guide/deploy.md: the variables, the systemd unit, nginx and haproxy. Two nodes are
-// replaced one after the other, and clients miss nothing. The test uses the code blocks of the page, and replaces only
-// secrets, addresses, ports and paths in them; it finds these by their text.
+// Tests the configurations in docs/guide/deploy.md and deploy-nodes.md: the variables, the systemd unit, nginx and
+// haproxy. Two nodes are replaced one after the other, and clients miss nothing. The test uses the code blocks of the
+// pages, and replaces only secrets, addresses, ports and paths in them; it finds these by their text.
 
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
@@ -20,7 +20,8 @@ import { Program, variable } from "../kit/program.js";
 import { eventually } from "../kit/wait.js";
 import { Listener } from "./fleet.js";
 
-const guide = await readFile(new URL("../../docs/guide/deploy.md", import.meta.url), "utf8");
+const readPage = (name) => readFile(new URL(`../../docs/guide/${name}`, import.meta.url), "utf8");
+const guide = (await readPage("deploy.md")) + (await readPage("deploy-nodes.md"));
 
 /** Returns the only code block that has this text. @param {string} text */
 function block(text) {
