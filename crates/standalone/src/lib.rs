@@ -35,7 +35,9 @@ pub mod hooks {
 /// How many characters of an unknown path the 404 shows.
 const MAX_SHOWN_CHARS: usize = 100;
 
-/// Answers the requests that the endpoint does not serve, with a 404 that names the expected paths and the one that came.
+/// Returns a router for the requests that the endpoint doesn't serve.
+///
+/// The router returns 404 for every request. The response lists the valid paths and shows the path that was requested.
 pub fn router() -> Router {
     Router::new().fallback(async |uri: Uri| {
         // The query is left out, because it may hold a token.

@@ -145,10 +145,10 @@ impl CheckedOptions {
 }
 
 impl Options {
-    /// Whether any of these options is given, which selects the standalone server.
+    /// Returns `true` if any of these options is set, in which case `wingbeat serve` runs the standalone server.
     ///
-    /// An empty environment variable counts, too: a deployment that has lost its settings must not fall back to a chat
-    /// that is open to everybody.
+    /// An empty environment variable counts as set. Otherwise, a deployment that has lost its settings would fall back
+    /// to the demo chat, which anyone can join.
     #[must_use]
     pub fn are_given(&self) -> bool {
         let command = Self::augment_args(clap::Command::new(""));
@@ -156,16 +156,18 @@ impl Options {
         *self != Self::default() || command.get_arguments().filter_map(clap::Arg::get_env).any(is_lost)
     }
 
-    /// Whether the last listener serves the HTTP API.
+    /// Returns `true` if `--api-listen` is set, in which case the server's last listener serves the HTTP API.
     #[must_use]
     pub fn has_api_listener(&self) -> bool {
         self.api_listen.is_some()
     }
 
-    /// Prepares the configuration of the endpoint. The listener of `--api-listen` follows those of `config`.
+    /// Applies these options to the endpoint's configuration.
+    ///
+    /// If `--api-listen` is set, this method adds its listener after the listeners that `config` already has.
     ///
     /// # Errors
-    /// As [`mount`](Self::mount).
+    /// Returns an error if an option is invalid. The error names the option and shows the expected format.
     pub fn configure(&self, config: Config) -> Result<Config, Box<dyn Error>> {
         let mut config = config.without_secret_warning();
         let Some(address) = &self.api_listen else { return Ok(config) };
@@ -186,11 +188,13 @@ impl Options {
         Ok(config.with_listener(Listener::tcp(address).with_exclusive_path("/api")))
     }
 
-    /// Adds the socket at `/socket`, and the HTTP API if one of `api_keys` is not empty. Mount other sockets first,
-    /// because this one sets the options of presence for all remaining topics.
+    /// Mounts the standalone server's socket at `/socket`.
+    ///
+    /// This method also enables the HTTP API if `api_keys` contains a key that isn't empty. Mount your other sockets
+    /// first, because this method sets the presence options for all remaining topics.
     ///
     /// # Errors
-    /// An option is missing or invalid. The error names it, and shows the right form.
+    /// Returns an error if an option is missing or invalid. The error names the option and shows the expected format.
     pub fn mount(&self, endpoint: Endpoint, api_keys: &[&str]) -> Result<Endpoint, Box<dyn Error>> {
         self.check(api_keys)?.mount(endpoint)
     }
