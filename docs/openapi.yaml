@@ -491,7 +491,7 @@ components:
           description: Connections or topics were left out, because the list has reached 256 KiB, or a node's part has reached the broker's limit for a message. Absent otherwise.
           const: true
         unanswered:
-          description: The nodes whose connections are missing, because they did not answer within 2 s, or run a release without this route. Absent if all have answered.
+          description: The nodes whose connections are missing, because they did not answer within 2 s. Absent if all have answered.
           type: array
           minItems: 1
           items: { type: string }
