@@ -8,22 +8,23 @@ use core::fmt;
 use crate::error::ProtocolError;
 use crate::utf8;
 
-/// Longest reason of a Close, in bytes: the 125 bytes of a control frame minus two for the code (§5.5).
+/// The maximum length of a close reason in bytes: a control frame's 125 bytes minus two for the code (§5.5).
 pub const MAX_REASON_BYTES: usize = 123;
 
-/// The number that says why a connection ended (§7.4; the IANA registry defines 1012-1014).
+/// A status code that says why a connection was closed.
 ///
-/// [`NO_STATUS`](Self::NO_STATUS), [`ABNORMAL`](Self::ABNORMAL) and [`TLS_FAILED`](Self::TLS_FAILED) are reported
-/// locally and never sent. All other codes can be sent.
+/// The codes come from RFC 6455 §7.4 and, for 1012 to 1014, from the IANA registry. [`NO_STATUS`](Self::NO_STATUS),
+/// [`ABNORMAL`](Self::ABNORMAL) and [`TLS_FAILED`](Self::TLS_FAILED) are only reported locally. All other codes can be
+/// sent.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CloseCode(u16);
 
 impl CloseCode {
     /// The application no longer needs the connection. `phoenix.js` up to 1.8.15 does not reconnect after this code.
     pub const NORMAL: Self = Self(1000);
-    /// The peer goes away: a server stops, or a browser leaves the page.
+    /// The peer is going away, because a server is stopping or a browser is leaving the page.
     pub const GOING_AWAY: Self = Self(1001);
-    /// The peer broke the protocol.
+    /// The peer violated the protocol.
     pub const PROTOCOL_ERROR: Self = Self(1002);
     /// The peer sent a type of data that this endpoint does not accept, such as binary messages.
     pub const UNSUPPORTED: Self = Self(1003);
@@ -33,15 +34,15 @@ impl CloseCode {
     pub const ABNORMAL: Self = Self(1006);
     /// The payload does not match its type, such as text that is not UTF-8.
     pub const INVALID_PAYLOAD: Self = Self(1007);
-    /// The peer broke a rule of this endpoint that no other code describes.
+    /// The peer violated a policy that no other code describes.
     pub const POLICY: Self = Self(1008);
     /// The message is too big.
     pub const TOO_BIG: Self = Self(1009);
     /// The client needs an extension that the server did not accept.
     pub const MANDATORY_EXTENSION: Self = Self(1010);
-    /// An unexpected error on the side that closes the connection.
+    /// The side that closed the connection encountered an unexpected error.
     pub const INTERNAL_ERROR: Self = Self(1011);
-    /// The server restarts; the client may reconnect after a short time.
+    /// The server is restarting, and the client can reconnect shortly.
     pub const SERVICE_RESTART: Self = Self(1012);
     /// The server is overloaded; the client may reconnect later.
     pub const TRY_AGAIN_LATER: Self = Self(1013);
@@ -50,7 +51,8 @@ impl CloseCode {
     /// The TLS handshake failed. Reported locally, never sent.
     pub const TLS_FAILED: Self = Self(1015);
 
-    /// The code with this number. `None` unless it may be sent: 1000-1003, 1007-1014 and 3000-4999 (§7.4).
+    /// Returns the code with this number, or `None` if it can't be sent. Valid codes are 1000-1003, 1007-1014 and
+    /// 3000-4999 (§7.4).
     pub const fn new(code: u16) -> Option<Self> {
         match code {
             1000..=1003 | 1007..=1014 | 3000..=4999 => Some(Self(code)),
@@ -58,12 +60,12 @@ impl CloseCode {
         }
     }
 
-    /// Whether this code may be sent: all except 1005, 1006 and 1015.
+    /// Returns whether this code can be sent, which is true of all codes except 1005, 1006 and 1015.
     pub const fn may_travel(self) -> bool {
         !matches!(self, Self::NO_STATUS | Self::ABNORMAL | Self::TLS_FAILED)
     }
 
-    /// The number.
+    /// Returns the code as a number.
     pub const fn value(self) -> u16 {
         self.0
     }
@@ -104,9 +106,9 @@ pub struct CloseFrame {
 }
 
 impl CloseFrame {
-    /// A Close with `code` and `reason`. A longer reason is truncated to [`MAX_REASON_BYTES`] at a character boundary.
+    /// Creates a Close frame, truncating `reason` to [`MAX_REASON_BYTES`] at a character boundary.
     ///
-    /// A code that must not be sent, such as [`CloseCode::NO_STATUS`], is sent as a Close without code and reason.
+    /// If `code` can't be sent, as with [`CloseCode::NO_STATUS`], the frame is sent without a code or reason.
     pub fn new(code: CloseCode, reason: &str) -> Self {
         let mut end = reason.len().min(MAX_REASON_BYTES);
         while !reason.is_char_boundary(end) {
@@ -115,12 +117,12 @@ impl CloseFrame {
         Self { code, reason: reason[..end].into() }
     }
 
-    /// The code.
+    /// Returns the code.
     pub const fn code(&self) -> CloseCode {
         self.code
     }
 
-    /// The reason. Empty if the peer gave none.
+    /// Returns the reason, which is empty if the peer gave none.
     pub fn reason(&self) -> &str {
         &self.reason
     }

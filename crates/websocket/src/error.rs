@@ -3,8 +3,10 @@
 
 use crate::close::CloseCode;
 
-/// The peer broke the protocol or exceeded a limit. The connection cannot continue: call
-/// [`Connection::fail`](crate::Connection::fail), send the output, then close the TCP connection (§7.1.7).
+/// The error returned when the peer violates the protocol or exceeds a limit.
+///
+/// The connection can't continue. Call [`Connection::fail`](crate::Connection::fail), send the output, and close the
+/// TCP connection (§7.1.7).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProtocolError {
@@ -62,7 +64,8 @@ pub enum ProtocolError {
     /// A compressed message is not a complete DEFLATE stream.
     #[error("a compressed message does not inflate (RFC 7692 §7.2.2)")]
     InvalidDeflate,
-    /// A compressed message has far more final DEFLATE blocks than its size can explain. Each one is costly to inflate.
+    /// A compressed message has far more final DEFLATE blocks than its size justifies. Each one is expensive to
+    /// decompress.
     #[error("a compressed message has too many final blocks for its size")]
     TooManyFinalBlocks,
     /// A compressed message inflates by a larger factor than `DeflateConfig::with_max_ratio` allows.
@@ -83,7 +86,7 @@ pub enum ProtocolError {
 }
 
 impl ProtocolError {
-    /// The close code that tells the peer about this error (§7.4.1).
+    /// Returns the close code that tells the peer about this error (§7.4.1).
     pub const fn close_code(&self) -> CloseCode {
         match self {
             Self::ReservedBits(_)
@@ -105,7 +108,7 @@ impl ProtocolError {
     }
 }
 
-/// The caller asked to send something that the protocol forbids. Nothing was appended to the output.
+/// The error returned when you try to send something that the protocol forbids. Nothing was appended to the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SendError {

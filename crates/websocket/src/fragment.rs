@@ -5,8 +5,9 @@ use alloc::borrow::Cow;
 
 use crate::message::{MessageKind, Received};
 
-/// The next part of a message that is still arriving. A part may be smaller or larger than a frame: frame boundaries
-/// have no meaning (§5.4).
+/// The next part of a message that is still arriving.
+///
+/// A part can be smaller or larger than a frame, because frame boundaries carry no meaning (RFC 6455 §5.4).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fragment<'a> {
     /// The kind of the message.
@@ -26,7 +27,7 @@ pub(crate) enum FragmentPayload<'a> {
 }
 
 impl Fragment<'_> {
-    /// The payload of this part.
+    /// Returns the payload of this part.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
         match &self.data {
@@ -35,8 +36,9 @@ impl Fragment<'_> {
         }
     }
 
-    /// The text of this part. It contains only complete characters: the start of an incomplete one is kept for the next
-    /// part. `None` if the message is binary, or if the caller turned off the check of text.
+    /// Returns this part's text, or `None` if the message is binary or UTF-8 validation is disabled.
+    ///
+    /// The text contains only complete characters. An incomplete character is carried over to the next part.
     #[must_use]
     pub fn text(&self) -> Option<&str> {
         match &self.data {

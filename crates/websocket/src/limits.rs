@@ -1,9 +1,6 @@
 //! Limits on what one peer may send (§10.4), with defaults for a public server.
 
-/// Limits on what one peer may send. `Default` is [`Limits::DEFAULT`], chosen for a public server.
-///
-/// A frame or message that is too large ends the connection with close code 1009, too many fragments with 1008. The
-/// sizes are checked when the header arrives, before any payload is stored.
+/// Limits on the size of the frames and messages that a peer can send.
 ///
 /// ```
 /// use wingbeat_websocket::Limits;
@@ -11,6 +8,10 @@
 /// let limits = Limits::DEFAULT.with_max_message_bytes(64 << 10);
 /// assert_eq!(limits.max_message_bytes(), 64 << 10);
 /// ```
+///
+/// `Default` returns [`Limits::DEFAULT`], which is suitable for a public server. An oversized frame or message closes
+/// the connection with 1009, and a message with too many fragments closes it with 1008. Sizes are checked when the
+/// frame header arrives, before any payload is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Limits {
@@ -20,18 +21,21 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// At most 8 MiB per message, in at most 16,384 frames.
+    /// The default limits: at most 8 MiB and 16,384 frames per message.
     pub const DEFAULT: Self = Self { max_frame_bytes: usize::MAX, max_message_bytes: 8 << 20, max_fragments: 16_384 };
 
-    /// Sets the largest payload of one data frame, in bytes. Default: `usize::MAX`, so that only the limit for messages
-    /// applies: most peers send each message in one frame. Control frames have their own limit, 125 (§5.5).
+    /// Sets the maximum payload size of a data frame, in bytes.
+    ///
+    /// Default: `usize::MAX`, so only the message limit applies, because most peers send each message as one frame.
+    /// Control frames are always limited to 125 bytes (RFC 6455 §5.5).
     #[must_use]
     pub const fn with_max_frame_bytes(self, max_frame_bytes: usize) -> Self {
         Self { max_frame_bytes, ..self }
     }
 
-    /// Sets the largest message, in bytes. It may arrive in one frame, unless you set a lower limit for frames.
-    /// Default: 8 MiB.
+    /// Sets the maximum size of a message, in bytes.
+    ///
+    /// Default: 8 MiB. The whole message can arrive in one frame, unless you set a lower limit for frames.
     #[must_use]
     pub const fn with_max_message_bytes(self, max_message_bytes: usize) -> Self {
         Self { max_message_bytes, ..self }
@@ -44,13 +48,13 @@ impl Limits {
         Self { max_fragments, ..self }
     }
 
-    /// The largest payload of one data frame, in bytes.
+    /// Returns the largest payload of one data frame, in bytes.
     #[must_use]
     pub const fn max_frame_bytes(self) -> usize {
         self.max_frame_bytes
     }
 
-    /// The largest message, in bytes.
+    /// Returns the largest message, in bytes.
     #[must_use]
     pub const fn max_message_bytes(self) -> usize {
         self.max_message_bytes

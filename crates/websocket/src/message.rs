@@ -50,21 +50,22 @@ pub enum Received<'a> {
     Ping(Cow<'a, [u8]>),
     /// A Pong. It may answer a Ping or arrive unsolicited (§5.5.3).
     Pong(Cow<'a, [u8]>),
-    /// A Close; `None` if it has no code. The answer, if one was due, has already been appended to the output (§5.5.1).
+    /// A Close, or `None` if it has no code. The answer, if one was due, has already been appended to the output
+    /// (§5.5.1).
     Close(Option<CloseFrame>),
 }
 
 /// A complete message that borrows its payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Message<'a> {
-    /// Text. The UTF-8 of a received message has been checked (§8.1).
+    /// A text message. Incoming text has been validated as UTF-8 (§8.1).
     Text(&'a str),
-    /// Bytes.
+    /// A binary message.
     Binary(&'a [u8]),
 }
 
 impl<'a> Message<'a> {
-    /// The text; `None` if the message is binary.
+    /// Returns the text, or `None` if the message is binary.
     #[must_use]
     pub const fn as_text(&self) -> Option<&'a str> {
         match *self {
@@ -73,7 +74,7 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// The payload, whatever its kind.
+    /// Returns the payload, whether it is text or binary.
     #[must_use]
     pub const fn as_bytes(&self) -> &'a [u8] {
         match self {
@@ -82,7 +83,7 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// Whether the message is text or binary.
+    /// Returns whether the message is text or binary.
     #[must_use]
     pub const fn kind(&self) -> MessageKind {
         match self {
@@ -91,13 +92,13 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// Whether the message is text.
+    /// Returns whether the message is text.
     #[must_use]
     pub const fn is_text(&self) -> bool {
         matches!(self, Self::Text(_))
     }
 
-    /// Whether the message is binary.
+    /// Returns whether the message is binary.
     #[must_use]
     pub const fn is_binary(&self) -> bool {
         matches!(self, Self::Binary(_))
@@ -114,24 +115,24 @@ impl<'a> Message<'a> {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OwnedMessage {
-    /// Text.
+    /// A text message.
     Text(String),
-    /// Bytes.
+    /// A binary message.
     Binary(Vec<u8>),
 }
 
 impl OwnedMessage {
-    /// A text message.
+    /// Creates a text message.
     pub fn text(text: impl Into<String>) -> Self {
         Self::Text(text.into())
     }
 
-    /// A binary message.
+    /// Creates a binary message.
     pub fn binary(bytes: impl Into<Vec<u8>>) -> Self {
         Self::Binary(bytes.into())
     }
 
-    /// Borrows the payload.
+    /// Borrows this message as a [`Message`].
     #[must_use]
     pub fn as_message(&self) -> Message<'_> {
         match self {
@@ -140,13 +141,13 @@ impl OwnedMessage {
         }
     }
 
-    /// The text; `None` if the message is binary.
+    /// Returns the text, or `None` if the message is binary.
     #[must_use]
     pub fn as_text(&self) -> Option<&str> {
         self.as_message().as_text()
     }
 
-    /// The payload, whatever its kind.
+    /// Returns the payload, whether it is text or binary.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         self.as_message().as_bytes()
@@ -161,19 +162,19 @@ impl OwnedMessage {
         }
     }
 
-    /// Whether the message is text or binary.
+    /// Returns whether the message is text or binary.
     #[must_use]
     pub fn kind(&self) -> MessageKind {
         self.as_message().kind()
     }
 
-    /// Whether the message is text.
+    /// Returns whether the message is text.
     #[must_use]
     pub fn is_text(&self) -> bool {
         self.as_message().is_text()
     }
 
-    /// Whether the message is binary.
+    /// Returns whether the message is binary.
     #[must_use]
     pub fn is_binary(&self) -> bool {
         self.as_message().is_binary()
@@ -245,7 +246,7 @@ impl From<Message<'_>> for OwnedMessage {
 }
 
 impl Received<'_> {
-    /// The name that RFC 6455 uses, in lower case: `text`, `binary`, `ping`, `pong` or `close`.
+    /// Returns the name that RFC 6455 uses, in lower case: `text`, `binary`, `ping`, `pong` or `close`.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {

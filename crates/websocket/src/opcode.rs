@@ -19,7 +19,7 @@ pub enum Opcode {
 }
 
 impl Opcode {
-    /// The opcode with this number, 0 to 15. `None` if it is reserved (§5.2) or larger.
+    /// Returns the opcode with this number, 0 to 15. Returns `None` if it is reserved (§5.2) or larger.
     #[inline]
     pub const fn from_bits(bits: u8) -> Option<Self> {
         match bits {
@@ -33,7 +33,8 @@ impl Opcode {
         }
     }
 
-    /// Whether this is a Close, Ping or Pong. Control frames have at most 125 bytes and are never fragmented (§5.5).
+    /// Returns whether this is a Close, Ping or Pong. Control frames have at most 125 bytes and are never fragmented
+    /// (§5.5).
     #[inline]
     pub const fn is_control(self) -> bool {
         self as u8 & 0x8 != 0

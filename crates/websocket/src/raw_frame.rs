@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use crate::Opcode;
 use crate::mask::Mask;
 
-/// The direction of a frame, as this side of the connection sees it.
+/// The direction of a frame, from the point of view of this side of the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Direction {
     /// The peer sent the frame.
@@ -15,7 +15,7 @@ pub enum Direction {
     Sent,
 }
 
-/// A frame as it is on the wire (§5.2), valid or not.
+/// A frame as it appears on the wire (§5.2), which may be invalid.
 ///
 /// To get complete, uncompressed messages instead, [encode](Self::encode) the frames and pass them to one
 /// [`Connection`](crate::Connection) per direction.
@@ -27,7 +27,7 @@ pub struct RawFrame<'a> {
     pub reserved: u8,
     /// The opcode, four bits.
     pub opcode: u8,
-    /// The masking key; `None` if the payload was not masked.
+    /// The masking key, or `None` if the payload was not masked.
     pub mask: Option<[u8; 4]>,
     /// The size of the payload in bytes, as the header gives it.
     pub payload_bytes: u64,
@@ -50,17 +50,18 @@ impl<'a> RawFrame<'a> {
         Self { fin, reserved, opcode, mask, payload_bytes, header_bytes, payload }
     }
 
-    /// The opcode; `None` if it is reserved.
+    /// Returns the opcode, or `None` if it is reserved.
     pub fn known_opcode(&self) -> Option<Opcode> {
         Opcode::from_bits(self.opcode)
     }
 
-    /// Whether RSV1 is set. If permessage-deflate was negotiated, the frame begins a compressed message (RFC 7692 §6).
+    /// Returns whether RSV1 is set. If permessage-deflate was negotiated, the frame begins a compressed message (RFC
+    /// 7692 §6).
     pub const fn is_compressed(&self) -> bool {
         self.reserved & 4 != 0
     }
 
-    /// The size of the whole frame in bytes, header included.
+    /// Returns the size of the whole frame in bytes, header included.
     pub const fn wire_bytes(&self) -> u64 {
         self.payload_bytes.saturating_add(self.header_bytes as u64)
     }

@@ -13,8 +13,10 @@ use crate::message::{MessageKind, Received};
 use crate::utf8;
 
 impl Connection {
-    /// Turns on compression with the parameters from the opening handshake. Call it before the first message. With
-    /// context takeover the connection keeps `grant` until it is closed, has failed or is dropped.
+    /// Enables compression with the parameters from the opening handshake.
+    ///
+    /// Call this before the first message. With context takeover, the connection holds `grant` until it closes, fails
+    /// or is dropped.
     pub fn set_deflate(&mut self, params: DeflateParams, grant: Option<DeflateGrant>) {
         self.deflate = Some(params);
         if params.has_server_takeover() || params.has_client_takeover() {
@@ -22,37 +24,39 @@ impl Connection {
         }
     }
 
-    /// The negotiated parameters of permessage-deflate; `None` if messages are not compressed.
+    /// Returns the negotiated parameters of permessage-deflate, or `None` if messages are not compressed.
     pub const fn deflate(&self) -> Option<DeflateParams> {
         self.deflate
     }
 
-    /// The window size, in bits, of the shared compressed frames that can be sent on this connection. Pass it to
-    /// [`DeflatePool::encode_server_frame`]. `None` if only uncompressed frames can be sent.
+    /// Returns the window size, in bits, of the shared compressed frames that can be sent on this connection. Pass it
+    /// to [`DeflatePool::encode_server_frame`]. Returns `None` if only uncompressed frames can be sent.
     #[inline]
     pub fn send_window_bits(&self) -> Option<u8> {
         let (own, _) = self.deflate?.sides(self.role);
         own.can_deflate().then_some(own.bits())
     }
 
-    /// Call this after a frame that was compressed for many connections was sent on this connection. The connection's
-    /// own compressor has not seen that frame, so it must no longer refer to earlier messages. Without context takeover
-    /// this does nothing.
+    /// Makes this connection's compressor forget earlier messages.
+    ///
+    /// Call this after you send a frame that was compressed once for many connections. The connection's own compressor
+    /// hasn't seen that frame, so its references to earlier messages would be wrong. Without context takeover, this
+    /// method does nothing.
     pub fn reset_deflater(&mut self) {
         if let Some(deflater) = self.contexts().and_then(|contexts| contexts.deflater.as_mut()) {
             deflater.reset();
         }
     }
 
-    /// The same as [`handle_input`](Self::handle_input), but also inflates compressed messages, with a decompressor of
-    /// the `pool`.
+    /// Like [`handle_input`](Self::handle_input), but also inflates compressed messages, with a decompressor of the
+    /// `pool`.
     ///
     /// A compressed message is inflated when it is complete. The limit for messages applies to its compressed and to
     /// its inflated size. Text is checked after it was inflated.
     ///
     /// # Errors
     ///
-    /// The same as [`handle_input`](Self::handle_input).
+    /// Returns the same errors as [`handle_input`](Self::handle_input).
     #[inline]
     pub fn handle_input_with<'a>(
         &mut self,
@@ -129,7 +133,7 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// The same as [`send_text`](Self::send_text).
+    /// Returns the same errors as [`send_text`](Self::send_text).
     pub fn send_text_with(
         &mut self,
         text: &str,
@@ -147,7 +151,7 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// The same as [`send_text`](Self::send_text).
+    /// Returns the same errors as [`send_text`](Self::send_text).
     pub fn send_binary_with(
         &mut self,
         bytes: &[u8],

@@ -82,8 +82,9 @@ struct HeapState {
     contexts: Option<TakeoverState>,
 }
 
-/// One WebSocket connection after its opening handshake. It does no IO and has no clock: the caller reads from the
-/// socket, passes the bytes in, and writes the output.
+/// The protocol state of one WebSocket connection after its opening handshake.
+///
+/// It does no IO and has no clock. You read from the socket, pass the bytes in, and write the output.
 ///
 /// - [`handle_input`](Self::handle_input) takes received bytes and returns messages. It appends Pongs and the answer to
 ///   a Close to the output.
@@ -91,7 +92,7 @@ struct HeapState {
 /// - [`can_send`](Self::can_send), [`is_closing`](Self::is_closing) and [`is_done`](Self::is_done) return the state of
 ///   the closing handshake.
 ///
-/// Between messages it uses no heap, unless compression with context takeover was negotiated.
+/// Between messages, it uses no heap memory unless compression with context takeover was negotiated.
 ///
 /// ```
 /// use wingbeat_websocket::{Connection, Limits, Received, Role};
@@ -120,7 +121,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// A connection whose opening handshake is complete.
+    /// Creates a connection whose opening handshake is complete.
     pub const fn new(role: Role, limits: Limits) -> Self {
         Self {
             limits,
@@ -133,39 +134,44 @@ impl Connection {
         }
     }
 
-    /// Whether messages and Pings may still be sent: this side has sent no Close, and the connection has not failed.
+    /// Returns whether messages and Pings may still be sent: this side has sent no Close, and the connection has not
+    /// failed.
     #[inline]
     pub fn can_send(&self) -> bool {
         self.closing == ClosingState::Open
     }
 
-    /// Whether the closing handshake has begun, or the connection has failed.
+    /// Returns whether the closing handshake has begun, or the connection has failed.
     #[inline]
     pub fn is_closing(&self) -> bool {
         self.closing != ClosingState::Open
     }
 
-    /// Whether nothing more is read or written: both sides have sent a Close, or [`fail`](Self::fail) was called. Write
-    /// the output, then close the TCP connection.
+    /// Returns whether the connection is finished, because both sides have sent a Close or [`fail`](Self::fail) was
+    /// called.
+    ///
+    /// At that point, write the remaining output and close the TCP connection.
     #[inline]
     pub fn is_done(&self) -> bool {
         self.closing == ClosingState::Done
     }
 
-    /// The limits on what the peer may send.
+    /// Returns the limits on what the peer may send.
     pub const fn limits(&self) -> &Limits {
         &self.limits
     }
 
-    /// Changes the limits. They apply from the next frame on, also to a message that is incomplete: if it exceeds them,
-    /// its next frame is an error.
+    /// Changes the limits, starting with the next frame.
+    ///
+    /// If a partly received message already exceeds the new limits, its next frame causes an error.
     pub const fn set_limits(&mut self, limits: Limits) {
         self.limits = limits;
     }
 
-    /// Starts the closing handshake: appends a Close, after which nothing may be sent (§5.5.1). `None` sends it without
-    /// a code. Does nothing if the handshake has begun. The peer may send messages until it answers, so continue to
-    /// read until [`is_done`](Self::is_done).
+    /// Starts the closing handshake by appending a Close frame, after which nothing can be sent (§5.5.1).
+    ///
+    /// Pass `None` to send the frame without a code. This method does nothing if the handshake has already started. The
+    /// peer can send messages until it answers, so keep reading until [`is_done`](Self::is_done) returns `true`.
     pub fn close(&mut self, frame: Option<CloseFrame>, output: &mut Vec<u8>) {
         if self.can_send() {
             self.append_close(frame.as_ref(), output);
@@ -173,8 +179,10 @@ impl Connection {
         }
     }
 
-    /// Ends the connection after a protocol error (§7.1.7): appends a Close with the code and the text of `error`,
-    /// unless this side has already sent a Close. Nothing more is read or written.
+    /// Fails the connection after a protocol error (§7.1.7).
+    ///
+    /// Appends a Close frame with the error's code and text, unless this side has already sent one. Nothing more is
+    /// read or written after that.
     pub fn fail(&mut self, error: &ProtocolError, output: &mut Vec<u8>) {
         if matches!(self.closing, ClosingState::Open | ClosingState::Failed) {
             self.append_close(Some(&CloseFrame::new(error.close_code(), &error.to_string())), output);

@@ -16,24 +16,27 @@ use crate::partial_frame::PartialFrame;
 use crate::utf8;
 
 impl Connection {
-    /// Reads the next message or control frame from the start of `input`. Returns the number of bytes used, and what
-    /// was received. Call it again with the rest of `input` until it returns `None`, then read more from the socket.
+    /// Reads the next message or control frame from the start of `input`.
     ///
-    /// Keep the bytes that were not used, and pass them again, followed by the next ones. They are an incomplete header
-    /// or control frame, at most 130 bytes. A message that is in `input` as one complete frame is unmasked there and
-    /// borrowed. Other messages are copied. Invalid UTF-8 is an error as soon as its first invalid byte arrives; in a
-    /// compressed message, when the message is complete.
+    /// Returns the number of bytes consumed and what was received. Call it again with the rest of `input` until it
+    /// returns `None`, and then read more from the socket. Keep any bytes that weren't consumed, and pass them in again
+    /// ahead of the new ones. They're an incomplete header or control frame, at most 130 bytes long.
     ///
-    /// Appends only Pongs (§5.5.2) and the answer to a Close (§5.5.1) to `output`. Pings are not answered after
-    /// [`close`](Self::close). When both sides have sent a Close, and after a failure, all input is ignored (§7.1.7).
+    /// A message that `input` contains as one complete frame is unmasked in place and borrowed. Other messages are
+    /// copied. Invalid UTF-8 causes an error as soon as the first invalid byte arrives or, for a compressed message,
+    /// once the message is complete.
     ///
-    /// If permessage-deflate was negotiated, use `handle_input_with`. This function allocates a new decompressor for
-    /// each compressed message, and uses the default limit for how much a message may expand.
+    /// The only frames appended to `output` are Pongs (§5.5.2) and the response to a Close (§5.5.1). Pings aren't
+    /// answered after [`close`](Self::close). All input is ignored once both sides have sent a Close, or after a
+    /// failure (§7.1.7).
+    ///
+    /// If permessage-deflate was negotiated, use `handle_input_with` instead. This method allocates a new decompressor
+    /// for each compressed message, and uses the default limit on the compression ratio.
     ///
     /// # Errors
     ///
-    /// The peer broke the protocol or exceeded a limit. Call [`fail`](Self::fail), write the output, and close the TCP
-    /// connection.
+    /// Returns an error if the peer violated the protocol or exceeded a limit. Call [`fail`](Self::fail), write the
+    /// output, and close the TCP connection.
     #[inline]
     pub fn handle_input<'a>(
         &mut self,
@@ -102,7 +105,7 @@ impl Connection {
         Err(ProtocolError::InvalidDeflate)
     }
 
-    /// Whether a message is incomplete: its first header was read, its last byte was not.
+    /// Returns whether a message has started to arrive but isn't complete yet.
     #[inline]
     pub fn is_receiving(&self) -> bool {
         self.heap.as_ref().is_some_and(|heap| heap.message.is_some() || heap.streamed.is_some())

@@ -15,8 +15,8 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// [`SendError::Closed`] after [`close`](Self::close) or a failure, [`SendError::MessageNotFinished`] while a
-    /// message of [`send_fragment`](Self::send_fragment) is incomplete.
+    /// Returns [`SendError::Closed`] after [`close`](Self::close) or a failure, or [`SendError::MessageNotFinished`]
+    /// while a message started with [`send_fragment`](Self::send_fragment) is unfinished.
     #[inline]
     pub fn send_text(&mut self, text: &str, output: &mut Vec<u8>) -> Result<(), SendError> {
         self.check_message()?;
@@ -28,7 +28,7 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// The same as [`send_text`](Self::send_text).
+    /// Returns the same errors as [`send_text`](Self::send_text).
     #[inline]
     pub fn send_binary(&mut self, bytes: &[u8], output: &mut Vec<u8>) -> Result<(), SendError> {
         self.check_message()?;
@@ -36,12 +36,14 @@ impl Connection {
         Ok(())
     }
 
-    /// Appends a message as one frame, with the payload that `write` appends to the buffer. This saves a server a copy.
-    /// `write` must only append.
+    /// Appends a message as one frame, letting `write` append the payload directly to the buffer.
+    ///
+    /// This saves a copy on a server. `write` must not change what the buffer already contains.
     ///
     /// # Errors
     ///
-    /// The same as [`send_text`](Self::send_text), and [`SendError::InvalidUtf8`] if a text message is not UTF-8.
+    /// Returns [`SendError::InvalidUtf8`] if a text message isn't valid UTF-8, and otherwise the same errors as
+    /// [`send_text`](Self::send_text).
     pub fn send_with(
         &mut self,
         kind: MessageKind,
@@ -71,9 +73,10 @@ impl Connection {
         Err(SendError::InvalidUtf8)
     }
 
-    /// Appends the next fragment of a message (§5.4). The first call starts the message, a call with `is_last` ends it;
-    /// all of them need the same `kind`. A character of a text may be split between two fragments. Control frames may
-    /// be sent between fragments.
+    /// Appends the next fragment of a message (§5.4).
+    ///
+    /// The first call starts the message, and a call with `is_last` ends it. All calls must use the same `kind`. A
+    /// character can be split across two fragments, and control frames can be sent between fragments.
     ///
     /// ```
     /// use wingbeat_websocket::{Connection, Limits, MessageKind, Role};
@@ -88,8 +91,9 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// [`SendError::Closed`] after [`close`](Self::close) or a failure, [`SendError::MessageNotFinished`] if a message
-    /// of the other kind is incomplete, [`SendError::InvalidUtf8`] if the text so far is not UTF-8.
+    /// - Returns [`SendError::Closed`] after [`close`](Self::close) or a failure.
+    /// - Returns [`SendError::MessageNotFinished`] if a message of the other kind is unfinished.
+    /// - Returns [`SendError::InvalidUtf8`] if the text so far isn't valid UTF-8.
     pub fn send_fragment(
         &mut self,
         kind: MessageKind,
@@ -117,13 +121,14 @@ impl Connection {
         Ok(())
     }
 
-    /// Appends a Ping (§5.5.2), also between the fragments of a message. The peer must answer with a Pong that has the
-    /// same payload.
+    /// Appends a Ping (§5.5.2), which the peer must answer with a Pong that has the same payload.
+    ///
+    /// You can send a Ping between the fragments of a message.
     ///
     /// # Errors
     ///
-    /// [`SendError::Closed`] after [`close`](Self::close) or a failure, [`SendError::ControlTooLong`] if the payload
-    /// has more than 125 bytes.
+    /// Returns [`SendError::Closed`] after [`close`](Self::close) or a failure, or [`SendError::ControlTooLong`] if the
+    /// payload is longer than 125 bytes.
     pub fn send_ping(&mut self, payload: &[u8], output: &mut Vec<u8>) -> Result<(), SendError> {
         self.send_control(Opcode::Ping, payload, output)
     }
@@ -132,7 +137,7 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// The same as [`send_ping`](Self::send_ping).
+    /// Returns the same errors as [`send_ping`](Self::send_ping).
     pub fn send_pong(&mut self, payload: &[u8], output: &mut Vec<u8>) -> Result<(), SendError> {
         self.send_control(Opcode::Pong, payload, output)
     }

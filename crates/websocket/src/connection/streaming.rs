@@ -44,18 +44,18 @@ pub(super) struct StreamedMessage {
 }
 
 impl Connection {
-    /// The same as [`handle_input`](Self::handle_input), but returns messages in parts, as they arrive. Use only one of
-    /// the two functions for a connection.
+    /// Like [`handle_input`](Self::handle_input), but returns messages in parts, as they arrive. Use only one of the
+    /// two functions for a connection.
     ///
-    /// At most the start of a character is stored between calls, so high limits cost no memory. With [`Limits`] of
-    /// `usize::MAX` and `u32::MAX` a message may be endless.
+    /// Between calls, the connection stores at most one incomplete character, so high limits cost no memory. With
+    /// [`Limits`] of `usize::MAX` and `u32::MAX` a message may be endless.
     ///
     /// With `checks_text`, each part of a text has only complete characters, and invalid UTF-8 fails at its first
     /// invalid byte. Without it, text is not checked, and [`Fragment::text`] returns `None`.
     ///
     /// # Errors
     ///
-    /// The same as [`handle_input`](Self::handle_input).
+    /// Returns the same errors as [`handle_input`](Self::handle_input).
     pub fn handle_fragment<'a>(
         &mut self,
         checks_text: bool,
@@ -290,13 +290,13 @@ fn complete_fragment(kind: MessageKind, payload: &[u8], checks_text: bool) -> Op
 
 #[cfg(feature = "deflate")]
 impl Connection {
-    /// The same as [`handle_fragment`](Self::handle_fragment), but also inflates compressed messages while they arrive,
-    /// at most 1 KiB of compressed data per part. The limits for message size and ratio apply. While a compressed
-    /// message is incomplete, the connection holds a decompressor of about 94 KiB.
+    /// Like [`handle_fragment`](Self::handle_fragment), but also inflates compressed messages while they arrive, at
+    /// most 1 KiB of compressed data per part. The limits for message size and ratio apply. While a compressed message
+    /// is incomplete, the connection holds a decompressor of about 94 KiB.
     ///
     /// # Errors
     ///
-    /// The same as [`handle_input`](Self::handle_input).
+    /// Returns the same errors as [`handle_input`](Self::handle_input).
     pub fn handle_fragment_with<'a>(
         &mut self,
         pool: &mut DeflatePool,

@@ -7,36 +7,40 @@ use core::sync::atomic::{AtomicUsize, Ordering};
 use super::negotiate::DeflateParams;
 use crate::connection::Role;
 
-/// A limit on the memory of all connections with context takeover, shared between threads. When it is used up, new
-/// connections open without takeover: they still compress, but less well.
+/// A memory limit for all connections that use context takeover. It can be shared between threads.
 ///
-/// A connection reserves the maximum memory of its compression state, from the handshake until it is closed, has failed
-/// or is dropped.
+/// When the budget is used up, new connections open without context takeover. They still compress messages, but not as
+/// well.
+///
+/// Each connection reserves the most memory its compression state can use, from the handshake until it closes, fails or
+/// is dropped.
 #[derive(Debug)]
 pub struct DeflateBudget {
     free_bytes: AtomicUsize,
 }
 
 impl DeflateBudget {
-    /// A budget of `max_bytes`.
+    /// Creates a budget of `max_bytes`.
     pub const fn new(max_bytes: usize) -> Self {
         Self { free_bytes: AtomicUsize::new(max_bytes) }
     }
 
-    /// Bytes that are not reserved.
+    /// Returns the number of bytes that aren't reserved.
     pub fn free_bytes(&self) -> usize {
         self.free_bytes.load(Ordering::Relaxed)
     }
 
-    /// Reserves `bytes` until the grant is dropped. `None` if fewer are free.
+    /// Reserves `bytes` until the grant is dropped, or returns `None` if there isn't enough left.
     pub fn take(self: &Arc<Self>, bytes: usize) -> Option<DeflateGrant> {
         let left = |free: usize| free.checked_sub(bytes);
         self.free_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, left).ok()?;
         Some(DeflateGrant { budget: Arc::clone(self), bytes })
     }
 
-    /// For servers: reserves the memory that `params` need. If too little is free, returns them without context
-    /// takeover, which a server may always refuse (RFC 7692 §7.1.1). Pass both results to
+    /// Reserves the memory that a server needs for a connection with `params`.
+    ///
+    /// If there isn't enough left, this method returns the parameters without context takeover, which a server is
+    /// always allowed to decline (RFC 7692 §7.1.1). Pass both results to
     /// [`Connection::set_deflate`](crate::Connection::set_deflate).
     pub fn fit(self: &Arc<Self>, params: DeflateParams) -> (DeflateParams, Option<DeflateGrant>) {
         match params.takeover_bytes(Role::Server) {

@@ -4,21 +4,24 @@
 
 use crate::error::ProtocolError;
 
-/// How to negotiate compression, how to compress, and limits on inflated messages. `Default` is
-/// [`DeflateConfig::DEFAULT`].
-///
-/// By default there is no context takeover: each message is compressed without references to earlier ones, so an idle
-/// connection holds no compressor. "Server" and "client" in the names below is the side that compresses, for both
-/// roles.
-///
-/// Do not compress a message that contains both a secret and text of an attacker: the size tells the attacker whether
-/// they are similar (CRIME, BREACH). Send it with [`Compression::Never`](super::Compression::Never).
+/// Options for negotiating compression, compressing messages and limiting decompressed messages.
 ///
 /// ```
 /// use wingbeat_websocket::deflate::DeflateConfig;
 ///
 /// let config = DeflateConfig::DEFAULT.with_min_bytes(1024).with_level(6);
 /// ```
+///
+/// `Default` returns [`DeflateConfig::DEFAULT`], which doesn't use context takeover. Each message is compressed
+/// independently of earlier ones, so an idle connection holds no compressor.
+///
+/// In method names, "server" and "client" refer to the side that compresses, regardless of which side you are.
+///
+/// # Security
+///
+/// Don't compress a message that contains both a secret and attacker-controlled text. The compressed size tells the
+/// attacker how similar the two are, as in the CRIME and BREACH attacks. Send such a message with
+/// [`Compression::Never`](super::Compression::Never).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DeflateConfig {
     server_max_window_bits: u8,
@@ -38,8 +41,10 @@ impl DeflateConfig {
     /// The largest window, in bits (RFC 7692 §7.1.2).
     pub const MAX_WINDOW_BITS: u8 = 15;
 
-    /// Windows of 15 bits, no context takeover, level 3. Messages of 512 bytes and more are compressed. A message that
-    /// inflates to more than 32 MiB may be at most 100 times as large as its compressed form.
+    /// The default options: 15-bit windows, no context takeover, and level 3.
+    ///
+    /// Messages of at least 512 bytes are compressed. A message that is over 32 MiB when decompressed can have a
+    /// compression ratio of at most 100:1.
     pub const DEFAULT: Self = Self {
         server_max_window_bits: Self::MAX_WINDOW_BITS,
         client_max_window_bits: Self::MAX_WINDOW_BITS,
@@ -51,84 +56,95 @@ impl DeflateConfig {
         ratio_floor_bytes: None,
     };
 
-    /// Limits the server's window to 2^`bits` bytes. Default: 15. Values outside of 9 to 15 become the nearest of them.
+    /// Limits the server's window to 2^`bits` bytes. Default: 15. Values are clamped to the range 9 to 15.
     #[must_use]
     pub const fn with_server_max_window_bits(self, bits: u8) -> Self {
         Self { server_max_window_bits: window_bits(bits), ..self }
     }
 
-    /// Limits the client's window to 2^`bits` bytes. Default: 15. Values outside of 9 to 15 become the nearest of them.
-    /// With less than 15, a server does not compress with clients that do not support a limit (RFC 7692 §7.1.2.2).
+    /// Limits the client's window to 2^`bits` bytes. Default: 15. Values are clamped to the range 9 to 15.
+    ///
+    /// With a value below 15, a server doesn't use compression with clients that can't limit their window (RFC 7692
+    /// §7.1.2.2).
     #[must_use]
     pub const fn with_client_max_window_bits(self, bits: u8) -> Self {
         Self { client_max_window_bits: window_bits(bits), ..self }
     }
 
-    /// Whether the server may refer to its earlier messages (context takeover). Default: no. Messages become smaller,
-    /// but each connection takes up to 400 KiB of the server's memory.
+    /// Sets whether the server's messages can refer to its earlier messages (context takeover).
+    ///
+    /// Default: `false`. Context takeover makes messages smaller, but uses up to 400 KiB of server memory per
+    /// connection.
     #[must_use]
     pub const fn with_server_takeover(self, has_server_takeover: bool) -> Self {
         Self { has_server_takeover, ..self }
     }
 
-    /// Whether the client may refer to its earlier messages (context takeover). Default: no. Messages become smaller,
-    /// but each connection takes up to 32 KiB of the server's memory.
+    /// Sets whether the client's messages can refer to its earlier messages (context takeover).
+    ///
+    /// Default: `false`. Context takeover makes messages smaller, but uses up to 32 KiB of server memory per
+    /// connection.
     #[must_use]
     pub const fn with_client_takeover(self, has_client_takeover: bool) -> Self {
         Self { has_client_takeover, ..self }
     }
 
-    /// Sets the compression level, from 1 (fast) to 9 (small). Default: 3. Other values become the nearest valid one.
+    /// Sets the compression level, from 1 (fast) to 9 (small). Default: 3. Other values are clamped to this range.
     ///
-    /// Without context takeover, levels 1 to 3 all use Wingbeat's own encoder, which is made for single messages. The
-    /// higher levels use zlib, which takes several times as long and produces smaller output. With context takeover,
-    /// every level uses zlib.
+    /// Without context takeover, levels 1 to 3 all use Wingbeat's own encoder, which is optimized for single messages.
+    /// The higher levels use zlib, which takes several times as long and produces smaller output. With context
+    /// takeover, every level uses zlib.
     #[must_use]
     pub const fn with_level(self, level: u8) -> Self {
         let level = if level < 1 { 1 } else { level };
         Self { level: if level > 9 { 9 } else { level }, ..self }
     }
 
-    /// Sets the smallest message that [`Compression::Auto`](super::Compression::Auto) compresses, in bytes. Default:
-    /// 512. Smaller messages gain little.
+    /// Sets the size of the smallest message that [`Compression::Auto`](super::Compression::Auto) compresses, in bytes.
+    ///
+    /// Default: 512, because smaller messages barely shrink.
     #[must_use]
     pub const fn with_min_bytes(self, min_bytes: usize) -> Self {
         Self { min_bytes, ..self }
     }
 
-    /// Limits how many times a message may expand when it is inflated. Default: 100. Beyond it, the connection ends
-    /// with close code 1009. Messages up to a [certain size](Self::with_ratio_floor_bytes) are exempt. A value of 1,033
-    /// or more is no limit: deflate cannot expand data further.
+    /// Sets the maximum compression ratio of incoming messages.
+    ///
+    /// Default: 100. A message that expands more than this closes the connection with 1009, unless it's [small enough
+    /// to be exempt](Self::with_ratio_floor_bytes). A value of 1,033 or more disables the limit, because DEFLATE can't
+    /// expand data any further.
     #[must_use]
     pub const fn with_max_ratio(self, max_ratio: u32) -> Self {
         let floor_bytes = if let Some(bytes) = self.ratio_floor_bytes { bytes } else { 1 << 20 };
         Self { max_ratio, ratio_floor_bytes: Some(floor_bytes), ..self }
     }
 
-    /// Sets the inflated size, in bytes, up to which a message may have any ratio. Default: 32 MiB, which is more
-    /// than the default limits on messages allow: honest data, such as a blank image, expands as much as a
-    /// decompression bomb. If you have set a [ratio](Self::with_max_ratio) yourself, the default is 1 MiB.
+    /// Exempts messages from the ratio limit up to this decompressed size, in bytes.
+    ///
+    /// Default: 32 MiB, or 1 MiB if you set the [ratio](Self::with_max_ratio) yourself. The 32 MiB default is above the
+    /// default message size limits, because legitimate data, such as a blank image, can expand as much as a
+    /// decompression bomb.
     #[must_use]
     pub const fn with_ratio_floor_bytes(self, ratio_floor_bytes: usize) -> Self {
         Self { ratio_floor_bytes: Some(ratio_floor_bytes), ..self }
     }
 
-    /// The largest window of the server, in bits.
+    /// Returns the largest window of the server, in bits.
     pub const fn server_max_window_bits(&self) -> u8 {
         self.server_max_window_bits
     }
 
-    /// The largest window of the client, in bits.
+    /// Returns the largest window of the client, in bits.
     pub const fn client_max_window_bits(&self) -> u8 {
         self.client_max_window_bits
     }
 
-    /// Whether the server may refer to its earlier messages.
+    /// Returns whether the server may refer to its earlier messages.
     pub const fn has_server_takeover(&self) -> bool {
         self.has_server_takeover
     }
 
-    /// Whether the client may refer to its earlier messages.
+    /// Returns whether the client may refer to its earlier messages.
     pub const fn has_client_takeover(&self) -> bool {
         self.has_client_takeover
     }

@@ -59,7 +59,7 @@ pub use negotiate::{DEFLATE_EXTENSION, DeflateParams};
 pub use pool::DeflatePool;
 pub(crate) use stream::InflateStream;
 
-/// Whether to compress a message. It has no effect if permessage-deflate was not negotiated.
+/// Controls whether a message is compressed. It has no effect unless permessage-deflate was negotiated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Compression {
     /// Compress messages that have the [minimum size](DeflateConfig::with_min_bytes), if that makes them smaller.
@@ -67,7 +67,7 @@ pub enum Compression {
     Auto,
     /// Compress every message, even if that makes it larger.
     Always,
-    /// Do not compress: for data that is already compressed, and for messages that contain both a secret and text of an
-    /// attacker (CRIME, BREACH).
+    /// Don't compress. Use this for data that's already compressed, and for messages that contain both a secret and
+    /// attacker-controlled text, because the compressed size can reveal the secret (CRIME, BREACH).
     Never,
 }

@@ -30,35 +30,35 @@ pub struct DeflateParams {
 }
 
 impl DeflateParams {
-    /// The size of the server's window in bits, 8 to 15: 15 bits are 32 KiB.
+    /// Returns the size of the server's window in bits, 8 to 15: 15 bits are 32 KiB.
     pub const fn server_window_bits(self) -> u8 {
         self.server.bits()
     }
 
-    /// The size of the client's window in bits, 8 to 15: 15 bits are 32 KiB.
+    /// Returns the size of the client's window in bits, 8 to 15: 15 bits are 32 KiB.
     pub const fn client_window_bits(self) -> u8 {
         self.client.bits()
     }
 
-    /// Whether the server may refer to its earlier messages.
+    /// Returns whether the server may refer to its earlier messages.
     pub const fn has_server_takeover(self) -> bool {
         self.server.has_takeover()
     }
 
-    /// Whether the client may refer to its earlier messages.
+    /// Returns whether the client may refer to its earlier messages.
     pub const fn has_client_takeover(self) -> bool {
         self.client.has_takeover()
     }
 
-    /// The same parameters without context takeover on either side. A server may always answer with them (RFC 7692
-    /// §7.1.1).
+    /// Returns the same parameters without context takeover on either side. A server is always allowed to respond with
+    /// them (RFC 7692 §7.1.1).
     #[must_use]
     pub const fn without_takeover(self) -> Self {
         Self { server: self.server.without_takeover(), client: self.client.without_takeover() }
     }
 
-    /// The maximum memory that context takeover needs for one connection on the side of `role`, in bytes. 0 without
-    /// takeover.
+    /// Returns the most memory that context takeover can use for one connection in `role`, in bytes. Without context
+    /// takeover, this is 0.
     pub const fn takeover_bytes(self, role: Role) -> usize {
         let (own, peer) = self.sides(role);
         let own_bytes = if own.has_takeover() && own.can_deflate() { deflater_bytes(own.bits()) } else { 0 };
@@ -204,8 +204,9 @@ pub(crate) fn may_answer(offer: &Extension<'_>, answer: &Extension<'_>) -> bool 
 }
 
 impl DeflateConfig {
-    /// For servers: chooses the first acceptable offer of permessage-deflate (RFC 7692 §5.1). `None` if there is none;
-    /// the connection then opens without compression.
+    /// Chooses the first acceptable permessage-deflate offer from a client (RFC 7692 §5.1).
+    ///
+    /// Returns `None` if there is none, in which case the connection opens without compression.
     ///
     /// Offers of other extensions are ignored. An offer is not acceptable if it asks for a server window of 8 bits, or
     /// if this configuration limits the client's window and the client does not support that.
@@ -238,7 +239,7 @@ impl DeflateConfig {
         })
     }
 
-    /// For clients: the offer for the Sec-WebSocket-Extensions header.
+    /// Returns a client's offer for the Sec-WebSocket-Extensions header.
     ///
     /// It always allows the server to limit the client's window. Other parameters appear only if they differ from the
     /// defaults of RFC 7692.
@@ -267,12 +268,14 @@ impl DeflateConfig {
         offer
     }
 
-    /// For clients: checks the server's answer to the [`offer`](Self::offer).
+    /// Checks the server's response to a client's [`offer`](Self::offer).
     ///
     /// # Errors
     ///
+    /// Returns [`ResponseError::Deflate`] if a parameter is unknown, repeated, out of range or inconsistent with the
+    /// offer. You must then fail the connection (RFC 7692 §5.1, §7.1).
+    ///
     /// [`ResponseError::Deflate`]: a parameter is unknown, repeated, out of range, or not what was offered. The
-    /// connection must be failed (RFC 7692 §5.1, §7.1).
     pub fn check_answer(&self, answer: &Extension<'_>) -> Result<DeflateParams, ResponseError> {
         self.params_of(answer).ok_or(ResponseError::Deflate)
     }

@@ -24,7 +24,7 @@ const WINDOWS: usize = (DeflateConfig::MAX_WINDOW_BITS - DeflateConfig::MIN_WIND
 /// Compressors and a decompressor that connections share. Create one pool per thread, or one per thread and
 /// [`DeflateConfig`].
 ///
-/// A new pool has no memory. Later its size does not depend on the number of connections: 96 KiB for the
+/// A new pool allocates nothing. Once in use, its size is independent of the number of connections: 96 KiB for the
 /// compressor, 94 KiB for the decompressor and 64 KiB for a buffer. Above level 3, the compressor instead takes 270 to
 /// 400 KiB for each window size in use.
 #[derive(Debug, Default)]
@@ -40,33 +40,34 @@ pub struct DeflatePool {
 }
 
 impl DeflatePool {
-    /// An empty pool with this configuration.
+    /// Creates an empty pool with this configuration.
     pub fn new(config: DeflateConfig) -> Self {
         Self { config, ..Self::default() }
     }
 
-    /// The configuration of the pool.
+    /// Returns the configuration of the pool.
     pub const fn config(&self) -> &DeflateConfig {
         &self.config
     }
 
-    /// Messages compressed so far. This includes messages that did not become smaller and were sent uncompressed.
+    /// Returns the number of messages compressed so far, including those that didn't shrink and were sent uncompressed.
     pub const fn deflated_messages(&self) -> u64 {
         self.deflated_messages
     }
 
-    /// Messages inflated so far.
+    /// Returns the number of messages decompressed so far.
     pub const fn inflated_messages(&self) -> u64 {
         self.inflated_messages
     }
 
-    /// Appends a complete, compressed message as a server sends it. It can be sent to all connections whose
-    /// [`send_window_bits`] equal `window_bits`, so a broadcast is compressed once for each window size. After it was
-    /// sent to a connection, call [`reset_deflater`] there.
+    /// Compresses a message and appends it as a complete server frame.
     ///
-    /// Returns false and appends nothing if the message is below the [minimum size](DeflateConfig::with_min_bytes),
-    /// does not become smaller, or if `window_bits` is not 9 to 15. Send it uncompressed then. The caller must ensure
-    /// that text is UTF-8.
+    /// You can send the frame to every connection whose [`send_window_bits`] equals `window_bits`, so a broadcast is
+    /// compressed only once per window size. After sending it to a connection, call [`reset_deflater`] on that
+    /// connection. You must ensure that text is valid UTF-8.
+    ///
+    /// Returns `false` and appends nothing if the message is below the [minimum size](DeflateConfig::with_min_bytes) or
+    /// doesn't shrink, or if `window_bits` is outside the range 9 to 15. In that case, send the message uncompressed.
     ///
     /// [`send_window_bits`]: crate::Connection::send_window_bits
     /// [`reset_deflater`]: crate::Connection::reset_deflater

@@ -24,8 +24,8 @@ use super::{VERSION, accept_key, as_token, extension};
 #[cfg(feature = "deflate")]
 use crate::deflate::{DEFLATE_EXTENSION, DeflateConfig, DeflateParams};
 
-/// Options of a client's opening handshake. The default offers no subprotocol and no extension, and sends no additional
-/// header.
+/// Options for a client's opening handshake. By default, the client offers no subprotocols or extensions and sends no
+/// extra headers.
 #[derive(Clone, Default)]
 #[non_exhaustive]
 pub struct ClientOptions {
@@ -50,7 +50,7 @@ impl ClientOptions {
         Self { subprotocols: subprotocols.into_iter().map(Into::into).collect(), ..self }
     }
 
-    /// Sets whether the handshake fails if the server chooses no subprotocol. Default: no, as in §4.1.
+    /// Sets whether the handshake fails if the server chooses no subprotocol. Default: `false`, as in §4.1.
     #[must_use]
     pub fn with_requires_subprotocol(self, requires_subprotocol: bool) -> Self {
         Self { requires_subprotocol, ..self }
@@ -124,15 +124,15 @@ pub struct ClientHandshake {
 pub enum Answer {
     /// The WebSocket is open (§4.1).
     Accepted(Accepted),
-    /// The server answered with another status than 101. The body follows, if there is one. After a redirect or a 401,
-    /// the client may try again on a new connection.
+    /// The server returned a status other than 101. The body, if any, follows in the input. After a redirect or a 401,
+    /// the client can try again on a new connection.
     Refused(Response<()>),
 }
 
 /// The result of a successful handshake.
 #[non_exhaustive]
 pub struct Accepted {
-    /// The subprotocol that the server chose; `None` if it chose none.
+    /// The subprotocol that the server chose, or `None` if it chose none.
     pub subprotocol: Option<String>,
     /// The negotiated parameters of permessage-deflate, if [`ClientOptions::deflate`] offered it and the server
     /// accepted. Pass them to [`Connection::set_deflate`](crate::Connection::set_deflate).
@@ -144,12 +144,13 @@ pub struct Accepted {
 }
 
 impl ClientHandshake {
-    /// The handshake with the server at `uri`. Take `key` from the random number generator of the operating system, a
-    /// new one for each connection (§4.1, item 7).
+    /// Creates a handshake with the server at `uri`.
+    ///
+    /// Generate a new `key` for each connection with the operating system's random number generator (§4.1, item 7).
     ///
     /// # Errors
     ///
-    /// An option is not valid in a handshake; [`InvalidRequest`] says which.
+    /// Returns an error if an option isn't valid in a handshake. [`InvalidRequest`] says which one.
     #[cfg_attr(not(feature = "deflate"), allow(unused_mut))]
     pub fn new(uri: &WebSocketUri, key: [u8; 16], mut options: ClientOptions) -> Result<Self, InvalidRequest> {
         check_subprotocols(&options.subprotocols)?;
@@ -195,20 +196,22 @@ impl ClientHandshake {
         })
     }
 
-    /// The request, as bytes to send.
+    /// Returns the request, as bytes to send.
     pub fn request(&self) -> &[u8] {
         &self.request
     }
 
-    /// Checks the response. `input` must contain all bytes received so far; `None` means that the response is
-    /// incomplete. Returns the answer and the size of the head in bytes: the first frames, or a body, follow it in
-    /// `input`.
+    /// Checks the server's response, given all the bytes received so far.
     ///
-    /// Skips interim responses (1xx), which count towards the limit on the head.
+    /// Returns the answer and the size of the response head in bytes, or `None` if the response is incomplete. The
+    /// first frames, or a body, follow the head in `input`.
+    ///
+    /// Interim (1xx) responses are skipped, but count toward the head's size limit.
     ///
     /// # Errors
     ///
-    /// The response is malformed, too large, or a 101 that breaks §4.1. Close the TCP connection.
+    /// Returns an error if the response is malformed, is too large, or is a 101 that violates §4.1. Close the TCP
+    /// connection.
     pub fn handle_input(&self, input: &[u8]) -> Result<Option<(Answer, usize)>, ResponseError> {
         let mut skipped = 0;
         loop {
@@ -225,12 +228,13 @@ impl ClientHandshake {
         }
     }
 
-    /// The same as [`handle_input`](Self::handle_input), for a response that an HTTP library has read. `None` if it is
-    /// an interim response (1xx): pass the next one.
+    /// Like [`handle_input`](Self::handle_input), but for a response that an HTTP library has parsed.
+    ///
+    /// Returns `None` for an interim (1xx) response. Call this method again with the next response.
     ///
     /// # Errors
     ///
-    /// The response is a 101 that breaks §4.1. Close the TCP connection.
+    /// Returns an error if the response is a 101 that violates §4.1. Close the TCP connection.
     pub fn handle_response(&self, response: Response<()>) -> Result<Option<Answer>, ResponseError> {
         Ok(match response.status() {
             StatusCode::SWITCHING_PROTOCOLS => Some(Answer::Accepted(self.accept(response)?)),

@@ -10,8 +10,9 @@ use http::{HeaderValue, Response, StatusCode, Version};
 
 use super::{VERSION, redact};
 
-/// The request is not a valid opening handshake (§4.2.1). Send [`response`](Self::response) to the client. Each variant
-/// names its status code.
+/// The error returned when a request isn't a valid opening handshake (§4.2.1).
+///
+/// Send [`response`](Self::response) to the client. Each variant names its status code.
 ///
 /// Values from the request are escaped and truncated to 64 bytes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -67,7 +68,7 @@ pub enum HandshakeError {
 }
 
 impl HandshakeError {
-    /// The status code of the response (§4.2.2, §4.4, RFC 9110 §15).
+    /// Returns the response status (§4.2.2, §4.4, RFC 9110 §15).
     pub const fn status(&self) -> StatusCode {
         match self {
             Self::OldVersion(_) => StatusCode::HTTP_VERSION_NOT_SUPPORTED,
@@ -85,10 +86,10 @@ impl HandshakeError {
         }
     }
 
-    /// The complete response: status, headers, and a sentence for the developer as its body.
+    /// Returns the complete HTTP response, whose body explains the error to a developer.
     ///
-    /// A 426 carries Upgrade and Connection (RFC 9110 §15.5.22) and, as every answer about the version,
-    /// Sec-WebSocket-Version (§4.4); a 405 carries Allow.
+    /// A 426 includes the Upgrade and Connection headers (RFC 9110 §15.5.22). Like every response to a version error,
+    /// it also includes Sec-WebSocket-Version (§4.4). A 405 includes Allow.
     pub fn response(&self) -> Response<String> {
         let mut response = text_response(self.status(), self);
         let headers = response.headers_mut();
@@ -136,7 +137,7 @@ pub(super) fn quoted_subprotocol(bytes: &[u8]) -> String {
     redact::subprotocol(&quoted(bytes)).into()
 }
 
-/// The options of a client do not make a valid opening handshake (§4.1). Nothing was sent.
+/// The error returned when a client's options don't form a valid opening handshake (§4.1). Nothing was sent.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum InvalidRequest {
@@ -168,7 +169,7 @@ impl fmt::Debug for InvalidRequest {
     }
 }
 
-/// The text is not a WebSocket URI (§3).
+/// The error returned when a WebSocket URI can't be parsed (§3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum InvalidUri {
@@ -192,7 +193,7 @@ pub enum InvalidUri {
     Resource,
 }
 
-/// The server's response breaks the rules of the opening handshake (§4.1). Close the TCP connection.
+/// The error returned when the server's handshake response is invalid (§4.1). Close the TCP connection.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ResponseError {

@@ -68,7 +68,7 @@ pub enum ConnectError {
 }
 
 impl ConnectError {
-    /// The status code of the response; `None` if the stream must be reset instead.
+    /// Returns the response status, or `None` if the stream must be reset instead.
     pub const fn status(&self) -> Option<StatusCode> {
         match self {
             Self::Malformed(_) => None,
@@ -78,8 +78,8 @@ impl ConnectError {
         }
     }
 
-    /// The complete response, with a sentence for the developer as its body; `None` if the stream must be reset
-    /// instead.
+    /// Returns the complete response, with a sentence for the developer as its body, or `None` if the stream must be
+    /// reset instead.
     pub fn response(&self) -> Option<Response<String>> {
         let mut response = text_response(self.status()?, self);
         if *self == Self::Version {
@@ -89,8 +89,7 @@ impl ConnectError {
     }
 }
 
-/// A valid extended CONNECT from a client. [`parse`](Self::parse) is the only way to create one, so each follows RFC
-/// 8441.
+/// A valid extended CONNECT request from a client (RFC 8441). Create one with [`parse`](Self::parse).
 #[derive(Clone)]
 pub struct ConnectRequest {
     subprotocols: Vec<Box<str>>,
@@ -106,7 +105,7 @@ impl ConnectRequest {
     ///
     /// # Errors
     ///
-    /// The request is malformed or does not open a WebSocket. Send [`ConnectError::response`].
+    /// Returns an error if the request is malformed or does not open a WebSocket. Send [`ConnectError::response`].
     pub fn parse(request: &Parts, protocol: &str) -> Result<Self, ConnectError> {
         check_pseudo_headers(request, protocol)?;
         let headers = &request.headers;
@@ -135,23 +134,24 @@ impl ConnectRequest {
         Ok(Self { subprotocols, extensions: extensions.iter().cloned().collect() })
     }
 
-    /// The subprotocols that the client offers, in its order of preference (§4.1, item 10).
+    /// Returns the subprotocols that the client offers, in its order of preference (§4.1, item 10).
     pub fn subprotocols(&self) -> impl ExactSizeIterator<Item = &str> {
         self.subprotocols.iter().map(AsRef::as_ref)
     }
 
-    /// The extensions that the client offers, in its order of preference (§9.1).
+    /// Returns the extensions that the client offers, in its order of preference (§9.1).
     pub fn extension_offers(&self) -> impl Iterator<Item = Extension<'_>> {
         self.extensions.iter().flat_map(|line| extension::parse_line(line.as_bytes())).filter_map(Result::ok)
     }
 
-    /// The 200 response (RFC 8441 §5), with the `subprotocol` and the `extensions` that the server chose. Each
-    /// extension has the syntax of Sec-WebSocket-Extensions. List them in the order in which they are applied.
+    /// Returns the 200 response (RFC 8441 §5), with the `subprotocol` and `extensions` that the server selected.
+    ///
+    /// Write each extension in the syntax of Sec-WebSocket-Extensions, and list them in the order they're applied.
     ///
     /// # Errors
     ///
-    /// [`ConnectError::SubprotocolNotOffered`] and [`ConnectError::ExtensionNotOffered`]: the client would have to fail
-    /// the connection (§4.1).
+    /// Returns [`ConnectError::SubprotocolNotOffered`] or [`ConnectError::ExtensionNotOffered`] if you select something
+    /// that the client didn't offer, because the client would have to fail the connection (§4.1).
     pub fn accept(self, subprotocol: Option<&str>, extensions: &[String]) -> Result<Response<()>, ConnectError> {
         let mut response = Response::new(());
         let headers = response.headers_mut();
@@ -263,13 +263,15 @@ pub struct ClientConnect {
 }
 
 impl ClientConnect {
-    /// An extended CONNECT to `uri`. `is_enabled` says whether the server has sent SETTINGS_ENABLE_CONNECT_PROTOCOL =
-    /// 1, without which a client must not send one (RFC 8441 §3).
+    /// Creates an extended CONNECT request to `uri`.
+    ///
+    /// `is_enabled` says whether the server has sent SETTINGS_ENABLE_CONNECT_PROTOCOL = 1. Until it has, a client must
+    /// not send this request (RFC 8441 §3).
     ///
     /// # Errors
     ///
-    /// [`InvalidRequest::NoExtendedConnect`] if it is not enabled. Otherwise as [`ClientHandshake::new`]; headers that
-    /// only HTTP/1.1 allows are an error, too.
+    /// Returns [`InvalidRequest::NoExtendedConnect`] if `is_enabled` is `false`, and otherwise the same errors as
+    /// [`ClientHandshake::new`]. Headers that only HTTP/1.1 allows also cause an error.
     pub fn new(uri: &WebSocketUri, options: ClientOptions, is_enabled: bool) -> Result<Self, InvalidRequest> {
         if !is_enabled {
             return Err(InvalidRequest::NoExtendedConnect);
@@ -298,17 +300,18 @@ impl ClientConnect {
         Ok(Self { request, offer })
     }
 
-    /// The request. Send it with [`WEBSOCKET_PROTOCOL`] as its `:protocol`.
+    /// Returns the request. Send it with [`WEBSOCKET_PROTOCOL`] as its `:protocol`.
     pub const fn request(&self) -> &Request<()> {
         &self.request
     }
 
-    /// Checks a response. `None` if it is an interim response (1xx): pass the next one. Any 2xx opens the WebSocket
-    /// (RFC 8441 §5).
+    /// Checks a response. Returns `None` for an interim (1xx) response, in which case you pass in the next one. Any 2xx
+    /// opens the WebSocket (RFC 8441 §5).
     ///
     /// # Errors
     ///
-    /// The response is a 2xx that breaks §4.1, or a 101, which HTTP/2 does not have (RFC 9113 §8.6). Reset the stream.
+    /// Returns an error if the response is a 2xx that breaks §4.1, or a 101, which HTTP/2 does not have (RFC 9113
+    /// §8.6). Reset the stream.
     pub fn handle_response(&self, response: Response<()>) -> Result<Option<Answer>, ResponseError> {
         match response.status() {
             StatusCode::SWITCHING_PROTOCOLS => Err(ResponseError::SwitchingProtocols),

@@ -5,8 +5,10 @@ use alloc::vec::Vec;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri, Version};
 
-/// Limits on the head of a request or response. `Default` is [`HeadLimits::DEFAULT`]. Beyond a limit, parsing fails
-/// with the [`HeadError`] for the status code given below.
+/// Limits on the head of a request or response.
+///
+/// `Default` returns [`HeadLimits::DEFAULT`]. Above a limit, parsing fails with a [`HeadError`]. Each method names the
+/// corresponding status code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HeadLimits {
@@ -16,7 +18,7 @@ pub struct HeadLimits {
 }
 
 impl HeadLimits {
-    /// 16 KiB, 100 headers, 8 KiB for the target.
+    /// The default limits: 16 KiB in total, 100 headers, and 8 KiB for the request target.
     pub const DEFAULT: Self = Self { max_bytes: 16 << 10, max_headers: 100, max_target_bytes: 8 << 10 };
 
     /// Sets the largest head, including its blank line, in bytes. Default: 16 KiB. A larger one fails with 431.
@@ -37,7 +39,7 @@ impl HeadLimits {
         Self { max_target_bytes, ..self }
     }
 
-    /// The largest head, in bytes.
+    /// Returns the largest head, in bytes.
     #[must_use]
     pub const fn max_bytes(self) -> usize {
         self.max_bytes
@@ -74,7 +76,7 @@ pub enum HeadError {
 }
 
 impl HeadError {
-    /// The status code of the response.
+    /// Returns the response status.
     pub const fn status(self) -> StatusCode {
         match self {
             Self::Malformed => StatusCode::BAD_REQUEST,
@@ -95,20 +97,21 @@ impl From<httparse::Error> for HeadError {
     }
 }
 
-/// Whether `new_bytes` can complete a head: whether they contain the end of a line.
+/// Returns whether `new_bytes` contains a line ending, and so could complete a head.
 ///
-/// [`parse_head`] reads a head from its start each time. Call this function first, with only the new bytes: a peer that
-/// sends single bytes then does not cause a parse for each of them.
+/// [`parse_head`] parses from the start every time. Call this function first with only the new bytes, so that a peer
+/// sending one byte at a time doesn't trigger a parse for each byte.
 pub fn may_complete_head(new_bytes: &[u8]) -> bool {
     new_bytes.contains(&b'\n')
 }
 
-/// Reads the request head at the start of `bytes`. Returns it with its size in bytes; `None` if it is incomplete. The
-/// first frames, or a body, follow it in `bytes`.
+/// Reads the request head at the start of `bytes`. Returns it with its size in bytes, or `None` if it is incomplete.
+/// The first frames, or a body, follow it in `bytes`.
 ///
 /// # Errors
 ///
-/// The head is malformed or exceeds `limits`. This is reported as early as possible, even if the head is incomplete.
+/// Returns an error if the head is malformed or exceeds `limits`. This is reported as early as possible, even if the
+/// head is incomplete.
 pub fn parse_head(bytes: &[u8], limits: HeadLimits) -> Result<Option<(Request<()>, usize)>, HeadError> {
     parse_head_lazily(bytes, limits, |_| true)
 }
@@ -209,8 +212,7 @@ fn unfold(value: &[u8]) -> Vec<u8> {
     lines.join(&b' ')
 }
 
-/// Appends the head of `response` as HTTP/1.1, with the blank line at its end. The caller writes the body, if there is
-/// one.
+/// Appends the head of `response` as HTTP/1.1, with the blank line at its end. The caller writes the body, if any.
 ///
 /// Header names have the same case as in RFC 6455 and RFC 9110 (`Sec-WebSocket-Accept`), because some clients compare
 /// them case-sensitively.

@@ -20,8 +20,7 @@ use super::extension::{self, Extension};
 use super::uri::split_authority;
 use super::{VERSION, accept_key, as_token, has_token, list_items, redact};
 
-/// A valid opening handshake from a client. [`parse`](Self::parse) is the only way to create one, so each follows
-/// §4.2.1.
+/// A valid opening handshake from a client (§4.2.1). Create one with [`parse`](Self::parse).
 #[derive(Clone)]
 pub struct UpgradeRequest {
     accept: String,
@@ -38,7 +37,7 @@ impl UpgradeRequest {
     ///
     /// # Errors
     ///
-    /// The request is not a valid opening handshake. Send [`HandshakeError::response`].
+    /// Returns an error if the request is not a valid opening handshake. Send [`HandshakeError::response`].
     pub fn parse(request: &Parts) -> Result<Self, HandshakeError> {
         let headers = &request.headers;
         check_request_line(request)?;
@@ -69,33 +68,38 @@ impl UpgradeRequest {
         Ok(Self { accept, subprotocols, extensions: extensions.iter().cloned().collect() })
     }
 
-    /// The subprotocols that the client offers, in its order of preference (§4.1, item 10).
+    /// Returns the subprotocols that the client offers, in its order of preference (§4.1, item 10).
     pub fn subprotocols(&self) -> impl ExactSizeIterator<Item = &str> {
         self.subprotocols.iter().map(AsRef::as_ref)
     }
 
-    /// The extensions that the client offers, in its order of preference (§9.1). One extension may be offered several
-    /// times with different parameters.
+    /// Returns the extensions that the client offers, in its order of preference (§9.1). One extension may be offered
+    /// several times with different parameters.
     pub fn extension_offers(&self) -> impl Iterator<Item = Extension<'_>> {
         self.extensions.iter().flat_map(|line| extension::parse_line(line.as_bytes())).filter_map(Result::ok)
     }
 
-    /// The 101 response, with the `subprotocol` that the server chose (§4.2.2).
+    /// Returns the 101 response, with the `subprotocol` that the server selected (§4.2.2).
     ///
     /// # Errors
+    ///
+    /// Returns [`HandshakeError::SubprotocolNotOffered`] if the client didn't offer `subprotocol`, because the client
+    /// would have to fail the connection (§4.1).
     ///
     /// [`HandshakeError::SubprotocolNotOffered`]: the client would have to fail the connection (§4.1).
     pub fn accept(self, subprotocol: Option<&str>) -> Result<Response<()>, HandshakeError> {
         self.accept_with(subprotocol, &[])
     }
 
-    /// The same as [`accept`](Self::accept), with the `extensions` that the server chose. Each has the syntax of
-    /// Sec-WebSocket-Extensions. List them in the order in which they are applied (§9.1).
+    /// Like [`accept`](Self::accept), but also confirms the `extensions` that the server selected.
+    ///
+    /// Write each extension in the syntax of Sec-WebSocket-Extensions, and list them in the order they're applied
+    /// (§9.1).
     ///
     /// # Errors
     ///
-    /// [`HandshakeError::SubprotocolNotOffered`] and [`HandshakeError::ExtensionNotOffered`]: the client would have to
-    /// fail the connection (§4.1).
+    /// Returns [`HandshakeError::SubprotocolNotOffered`] or [`HandshakeError::ExtensionNotOffered`] if you select
+    /// something that the client didn't offer, because the client would have to fail the connection (§4.1).
     pub fn accept_with(self, subprotocol: Option<&str>, extensions: &[String]) -> Result<Response<()>, HandshakeError> {
         let mut response = Response::new(());
         *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;

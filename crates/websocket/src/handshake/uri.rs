@@ -26,12 +26,15 @@ pub struct WebSocketUri {
 }
 
 impl WebSocketUri {
-    /// Parses a URI. In path and query it percent-encodes the printable characters that RFC 3986 does not allow there,
-    /// such as `[`, `|` and `ü`. A space, a control character and a `%` without two hex digits are errors.
+    /// Parses a WebSocket URI.
+    ///
+    /// In the path and query, this method percent-encodes printable characters that RFC 3986 doesn't allow, such as
+    /// `[`, `|` and `ü`. Spaces, control characters and a `%` without two hex digits are errors.
     ///
     /// # Errors
     ///
-    /// A part of the URI is missing or invalid. A client must not connect then (§4.1, item 1).
+    /// Returns an error if part of the URI is missing or invalid. A client must not connect in that case (§4.1, item
+    /// 1).
     pub fn parse(text: &str) -> Result<Self, InvalidUri> {
         let (scheme, rest) = text.split_once("://").ok_or(InvalidUri::Scheme)?;
         let is_secure = scheme.eq_ignore_ascii_case("wss");
@@ -50,29 +53,29 @@ impl WebSocketUri {
         Ok(Self { is_secure, host: host.to_ascii_lowercase(), port, resource: encode_resource(resource)? })
     }
 
-    /// Whether the scheme is `wss`. The client must then start TLS before the handshake, with [`host`](Self::host) as
-    /// the server name.
+    /// Returns whether the scheme is `wss`. The client must then start TLS before the handshake, with
+    /// [`host`](Self::host) as the server name.
     pub const fn is_secure(&self) -> bool {
         self.is_secure
     }
 
-    /// The name or address to connect to, in lower case. An IPv6 address has no brackets.
+    /// Returns the name or address to connect to, in lower case. An IPv6 address has no brackets.
     pub fn host(&self) -> &str {
         self.host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(&self.host)
     }
 
-    /// The port to connect to. Default: 80 for `ws`, 443 for `wss`.
+    /// Returns the port to connect to. Default: 80 for `ws`, 443 for `wss`.
     pub const fn port(&self) -> u16 {
         self.port
     }
 
-    /// The path and the query. An empty path is `/`.
+    /// Returns the path and the query. An empty path is `/`.
     pub fn resource(&self) -> &str {
         &self.resource
     }
 
-    /// The value of the Host header. An IPv6 address has brackets, and the port is omitted if it is the default (§4.1,
-    /// item 4).
+    /// Returns the value of the Host header. An IPv6 address has brackets, and the port is omitted if it is the default
+    /// (§4.1, item 4).
     pub fn host_header(&self) -> String {
         let default = if self.is_secure { 443 } else { 80 };
         if self.port == default { self.host.clone() } else { [&self.host, ":", &self.port.to_string()].concat() }
