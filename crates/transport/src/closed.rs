@@ -8,14 +8,15 @@ use wingbeat_websocket::{CloseCode, ProtocolError};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Closed {
-    /// The code of the first Close received (RFC 6455 §7.1.5); 1005 if that had none, 1006 if no Close came.
+    /// The code in the first Close frame received (RFC 6455 §7.1.5). It's 1005 if that frame had no code, and 1006 if
+    /// no Close frame arrived.
     ///
-    /// There is one exception. The server fails a connection if the peer breaks a rule or does not read, or if a
-    /// callback panics. If the peer then sends no Close, this is the code that the server sent.
+    /// There is one exception. If the server closes the connection because the peer violated the protocol, the peer
+    /// stopped reading or a callback panicked, and the peer then sends no Close, this is the code that the server sent.
     pub code: CloseCode,
-    /// The code of the server's Close if the server closed first, else `None`.
+    /// The code in the server's Close frame, or `None` if the server didn't close first.
     pub sent: Option<CloseCode>,
-    /// The reason text that belongs to the close code. It is not meant for end users (§5.5.1).
+    /// The reason that accompanied the close code. It isn't meant for end users (RFC 6455 §5.5.1).
     pub reason: String,
     /// What ended the connection.
     pub cause: Cause,
@@ -23,7 +24,7 @@ pub struct Closed {
 }
 
 impl Closed {
-    /// The name of the server's limit that has ended the connection, if one has. The log uses the same names.
+    /// Returns the name of the limit that ended the connection, if any. The log uses the same names.
     ///
     /// | name | limit |
     /// |---|---|
@@ -33,7 +34,8 @@ impl Closed {
     /// | `input_budget`, `output_budget` | the server's memory |
     /// | `close_timeout`, `delivery_timeout`, `shutdown_timeout` | the time for closing |
     ///
-    /// After a limit, the last messages of either side may be missing, even if the peer has answered the Close.
+    /// If a limit ended the connection, the last messages in either direction may be missing, even if the peer answered
+    /// the Close.
     #[must_use]
     pub fn limit(&self) -> Option<&'static str> {
         self.limit.map(EndLimit::name)
@@ -56,19 +58,19 @@ pub enum Cause {
     Peer,
     /// The application started the closing handshake. If the peer did not answer in time, the code is 1006.
     Local,
-    /// The server shut down, and the application had not closed the connection before.
+    /// The server shut down before your code closed the connection.
     Shutdown,
-    /// The peer broke the protocol (1002), exceeded its rate limit, or took too long to send a message (1008).
+    /// The peer violated the protocol (1002), exceeded its rate limit, or took too long to send a message (1008).
     Protocol,
-    /// The peer sent text that is not UTF-8, or invalid compressed data: 1007.
+    /// The peer sent invalid UTF-8 text or invalid compressed data (1007).
     Encoding,
-    /// The peer sent a frame or message that is too large (1009), or a message in too many fragments (1008). Or
-    /// the server's input budget was exceeded, and this peer held the most of it (1013).
+    /// The peer sent a frame or message that was too large (1009) or had too many fragments (1008). This is also the
+    /// cause if the input budget overflowed and this peer was using the most of it (1013).
     TooBig,
-    /// The peer was silent for longer than the idle timeout, did not answer a Ping, or has lost its network.
+    /// The peer was silent for longer than the idle timeout, didn't answer a Ping, or lost its network connection.
     Idle,
-    /// The peer did not read, or too slowly: its output queue or the budget of its worker was full, or its output made
-    /// no progress for ten minutes.
+    /// The peer was reading too slowly. Its output queue or its worker's output budget was full, or its output made no
+    /// progress for 10 minutes.
     SlowConsumer,
     /// The peer closed the TCP connection without a Close (§7.1.5: 1006).
     Lost,

@@ -15,9 +15,20 @@ const MAX_SPIN: Duration = Duration::from_micros(50);
 
 const DEFAULT_MAX_CONNECTIONS: usize = 1_000_000;
 
-/// The options of a server: its addresses, limits and timeouts. The defaults suit a public server.
+/// A server's addresses, limits and timeouts.
 ///
-/// Channels have their own type, `wingbeat::Config`, which holds this one in its field `transport`.
+/// ```
+/// use wingbeat_transport::{Config, Server};
+///
+/// let config = Config::default()
+///     .with_listen(([0, 0, 0, 0], 8080).into())
+///     .with_max_connections(50_000)
+///     .with_memory_bytes(512 << 20);
+/// let server = Server::new(config);
+/// ```
+///
+/// The defaults are suitable for a public server. If you serve channels, use `wingbeat::Config`, which contains this
+/// type in its `transport` field.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Config {
@@ -25,39 +36,45 @@ pub struct Config {
     /// port is 0, the operating system chooses one.
     pub listen: SocketAddr,
     pub(crate) listeners: Vec<Listener>,
-    /// Whether other processes may listen on the same TCP ports, so that a new server can start before the old one has
-    /// [drained](crate::Running::drain). All of these processes must set this option and run as the same user. Default:
-    /// no; a port that is in use is then an error. Windows cannot share ports, so the server does not start there.
+    /// Whether other processes can listen on the same TCP ports. Default: `false`, so a port that's in use is an error.
     ///
-    /// A Unix socket cannot be shared, so the new server takes its path over, and gets all new connections.
+    /// Sharing a port lets a new server start before the old one has [drained](crate::Running::drain). Every process
+    /// must set this option and run as the same user. Windows can't share ports, so the server fails to start there.
+    ///
+    /// A Unix socket can't be shared either. The new server takes over its path and receives all new connections.
     pub shared_port: bool,
     pub(crate) threads: usize,
-    /// The maximum number of open connections of all workers together. Further ones get a 503 response, or are closed
-    /// without a response if they use TLS. Default: 1,000,000. A server with an HTTP API for its backend keeps a
-    /// reserve of connections for that API beyond this limit.
+    /// The maximum number of open connections, across all workers. Default: 1,000,000.
+    ///
+    /// Above the limit, the server returns 503, or closes the connection without a response if it uses TLS. If the HTTP
+    /// API is enabled, the server reserves some extra connections for it.
     pub max_connections: usize,
     pub(crate) max_connections_per_address: Option<usize>,
     pub(crate) exempts_private_addresses: bool,
     pub(crate) handshake_timeout: Duration,
-    /// How long an HTTP/1.1 connection stays open after a response, until the head of its next request is complete.
-    /// Default: 620 s; at most a year. Keep it above the idle timeout of your load balancer, which may otherwise send a
-    /// request while the server closes the connection. HTTP/2 has [`Http2Config::idle_timeout`].
+    /// How long an HTTP/1.1 connection stays open between a response and the next complete request head.
     ///
-    /// When 75% of a connection limit is in use, the timeout of new HTTP connections falls to 30 s, so that idle ones
-    /// do not keep clients out. In the last eighth of the [memory](Self::with_memory_bytes) for clients, the server
-    /// closes an HTTP/1.1 connection as soon as one of your routes has answered.
+    /// Default: 620 s. The maximum is one year. Keep this timeout above your load balancer's idle timeout. Otherwise,
+    /// the load balancer may send a request just as the server closes the connection. For HTTP/2, see
+    /// [`Http2Config::idle_timeout`].
+    ///
+    /// The server closes idle connections sooner when it needs the capacity. Once 75% of a connection limit is in use,
+    /// new HTTP connections get a 30 s timeout. Once seven eighths of the [memory](Self::with_memory_bytes) for clients
+    /// is in use, the server closes an HTTP/1.1 connection as soon as one of your routes has responded.
     pub http_idle_timeout: Duration,
     pub(crate) max_head_bytes: usize,
     pub(crate) max_headers: usize,
     pub(crate) read_buffer_bytes: usize,
-    /// The size of the operating system's send buffer for each TCP connection (SO_SNDBUF). The system treats it as a
-    /// hint. Default: `None`, the system decides. It may then buffer megabytes for a peer that does not read.
+    /// The size of the operating system's send buffer (`SO_SNDBUF`) for each TCP connection, in bytes.
+    ///
+    /// The system treats the size as a hint. Default: `None`, which lets the system decide. It may then buffer
+    /// megabytes for each client that stops reading.
     pub send_buffer_bytes: Option<usize>,
     memory: MemorySize,
     pub(crate) output_budget_bytes: Option<usize>,
     pub(crate) max_inbox_commands: usize,
     pub(crate) spin: Duration,
-    /// The options of HTTP/2.
+    /// The HTTP/2 options.
     pub http2: Http2Config,
     pub(crate) half_close: bool,
     pub(crate) redaction: Redaction,
@@ -102,97 +119,121 @@ impl Default for Config {
 
 impl Config {
     setters! {
-        /// Sets the address to listen on.
+        /// Sets the address to listen on. Default: `127.0.0.1:4000`.
         fn with_listen(listen: SocketAddr);
-        /// Sets whether other processes may listen on the same TCP ports.
+        /// Sets whether other processes can listen on the same TCP ports. See [`shared_port`](Self::shared_port).
         fn with_shared_port(shared_port: bool);
-        /// Sets the maximum number of open connections. Further ones get a 503 response.
+        /// Sets the maximum number of open connections. Default: 1,000,000. Above the limit, the server returns 503.
         fn with_max_connections(max_connections: usize);
-        /// Sets the maximum number of open connections from one address (IPv6: from one /64). Further ones get a 429
-        /// response; if they use TLS, they are usually closed without a response. If a trusted proxy names the client's
-        /// address, that address counts. Default: `None`, no limit, because behind a proxy that is not configured as
-        /// trusted all clients have the same address. For a public server without a proxy, some hundreds are a good
-        /// value.
+        /// Sets the maximum number of open connections from one IP address.
         ///
-        /// A server with an HTTP API for its backend keeps a reserve of connections beyond this limit, too. They serve
-        /// that API and the application's own routes, and all addresses share them.
+        /// Default: no limit, because all clients behind a proxy share one address unless you configure the proxy as
+        /// trusted. For a public server without a proxy, a few hundred is a good value. Above the limit, the server
+        /// returns 429. With TLS, it usually closes the connection without a response.
+        ///
+        /// An IPv6 /64 network counts as one address. If a trusted proxy reports the client's address, the server
+        /// counts that address.
+        ///
+        /// If the HTTP API is enabled, the server reserves some extra connections above this limit. They serve that API
+        /// and your own routes, and all addresses share them.
         fn with_max_connections_per_address(max_connections_per_address: Option<usize>);
-        /// Sets whether connections from loopback, private and link-local addresses are exempt from
-        /// the [limit per address](Self::with_max_connections_per_address). They usually come from proxies. Default:
-        /// no.
+        /// Sets whether loopback, private and link-local addresses are exempt from the [per-address
+        /// limit](Self::with_max_connections_per_address).
+        ///
+        /// Default: `false`. These addresses usually belong to a proxy with many clients behind it.
         fn with_private_addresses_exempt(exempts_private_addresses: bool);
-        /// Sets the maximum size of a request head in bytes, including its URL, and its maximum number of header
-        /// fields. Default: 16 KiB and 100 fields. The server responds to a larger head with 431.
+        /// Sets the maximum size of a request's URL and headers in bytes, and the maximum number of headers.
+        ///
+        /// Default: 16 KiB and 100 headers. Above either limit, the server returns 431.
         fn with_max_head(max_head_bytes: usize, max_headers: usize);
-        /// Sets the maximum number of bytes that one read takes from a socket. Each worker has one buffer of this size.
-        /// Default: 512 KiB. The reads of a connection start at 16 KiB, and grow while its peer sends more.
+        /// Sets the maximum number of bytes the server reads from a TCP socket at a time.
         ///
-        /// A connection may stop reading before all bytes of such a read are handled, because its handler pauses it or
-        /// its peer does not read. It then keeps the remaining bytes until it reads again. For each such connection
-        /// this takes up to `read_buffer_bytes`, in addition to
-        /// its [output queue](crate::SocketOptions::with_max_output). Meanwhile nothing more is read
-        /// from its socket.
+        /// Default: 512 KiB. Each worker has one buffer of this size. A connection starts with 16 KiB reads, which grow
+        /// if the client sends more.
+        ///
+        /// The server may pause a connection before it has handled all the bytes from a read, either because your
+        /// handler asks it to or because the client isn't reading. The connection then holds on to the remaining bytes,
+        /// and reads no more until it resumes. Each paused connection can therefore use up to `read_buffer_bytes` of
+        /// memory, in addition to its [output queue](crate::SocketOptions::with_max_output).
         fn with_read_buffer_bytes(read_buffer_bytes: usize);
-        /// Sets the size of the operating system's send buffer for each TCP connection; `None` lets the system decide.
+        /// Sets the size of the operating system's send buffer for each TCP connection, in bytes. Default: `None`,
+        /// which lets the system decide.
         fn with_send_buffer_bytes(send_buffer_bytes: Option<usize>);
-        /// Sets the memory for all output that waits for the peers of one worker, in bytes. By default, the server
-        /// divides its quarter of the [memory](Self::with_memory_bytes) among the workers, but gives each at least an
-        /// eighth of that quarter. A message for many connections counts once, and one very large message of that kind
-        /// not at all.
+        /// Sets how much memory each worker can use for output that clients haven't read yet, in bytes.
         ///
-        /// Beyond it the worker drops connections without a Close: first those whose peers have stopped reading, then
-        /// those whose download is new or long. It spares connections that take little of the budget. The handlers get
-        /// [`Cause::SlowConsumer`](crate::Cause::SlowConsumer). It never drops the only connection that has output
-        /// waiting.
+        /// By default, the workers split a quarter of the server's [memory](Self::with_memory_bytes), but each gets at
+        /// least an eighth of that quarter. With more than 8 workers, their combined output can therefore exceed the
+        /// quarter.
+        ///
+        /// When the budget is full, the worker drops connections without a Close frame, and their handlers see
+        /// [`Cause::SlowConsumer`](crate::Cause::SlowConsumer). It starts with clients that have stopped reading,
+        /// followed by those whose download is new or long. It spares connections that use little of the budget, and
+        /// never drops a connection if no other has output queued.
+        ///
+        /// A message shared by many connections counts only once, and a single very large shared message doesn't count
+        /// at all.
         fn with_output_budget_bytes(output_budget_bytes: usize);
-        /// Sets the maximum number of commands from other threads in one worker's inbox. Default: 1,048,576. Beyond it,
-        /// or if their messages fill the [memory](Self::with_memory_bytes) for queues:
-        /// [`SendError::Busy`](crate::SendError::Busy).
+        /// Sets how many commands from other threads can wait in each worker's inbox.
         ///
-        /// The server cannot see how much memory an [info](crate::ConnectionHandle::info) or a job holds, so it also
-        /// limits their number.
+        /// Default: 1,048,576. Sending fails with [`SendError::Busy`](crate::SendError::Busy) above this limit, or if
+        /// the queued messages fill the [memory](Self::with_memory_bytes) for queues.
+        ///
+        /// The server limits the number of commands as well as their size because it can't measure the memory held by
+        /// an [info message](crate::ConnectionHandle::info) or a job.
         fn with_max_inbox_commands(max_inbox_commands: usize);
-        /// Sets the options of HTTP/2.
+        /// Sets the HTTP/2 options.
         fn with_http2(http2: Http2Config);
-        /// Sets whether a client still gets a delayed HTTP/1.1 response after it has closed its sending side. Default:
-        /// no. The server cannot tell such a client from one that has disconnected, so it drops the request. The work
-        /// for it then ends, and a long poll does not hand over messages that nobody will read. A response that is
-        /// ready at once is always sent.
+        /// Sets whether the server still responds to an HTTP/1.1 client that has closed its sending side.
+        ///
+        /// Default: `false`. Such a client looks the same as one that has disconnected, so the server drops its
+        /// request. This cancels the work for the request and keeps a long poll from handing over messages that nobody
+        /// will read. A response that's ready immediately is always sent.
         fn with_half_close(half_close: bool);
-        /// Sets the maximum time from accepting a connection to the response to its handshake, including an
-        /// asynchronous decision about the request. Default: 10 s. Beyond it the server responds with 408 if the
-        /// request is incomplete, or with 503 if it is not decided. It closes the connection without a response if no
-        /// part of the request has arrived.
+        /// Sets how long a handshake can take, from accepting the connection to sending the response.
+        ///
+        /// Default: 10 s. This includes the time your code takes to accept or reject the client. After the timeout, the
+        /// server returns 408 if the request is incomplete, or 503 if your code hasn't decided yet. If no part of the
+        /// request has arrived, the server closes the connection without a response.
         fn with_handshake_timeout(handshake_timeout: Duration);
-        /// Sets which secrets are masked in logs and for observers. Default: the values of everything whose name
-        /// suggests a token, a password or a similar secret.
+        /// Sets which secrets are masked in logs and for observers.
+        ///
+        /// By default, the server masks every value whose name suggests a token, a password or a similar secret.
         fn with_redaction(redaction: Redaction);
     }
 
-    /// Sets how long an HTTP/1.1 connection stays open between two requests; `None` for no limit.
+    /// Sets how long an HTTP/1.1 connection stays open between requests.
+    ///
+    /// Default: 620 s. Pass `None` for no limit. For details, see [`http_idle_timeout`](Self::http_idle_timeout).
     #[must_use]
     pub fn with_http_idle_timeout(self, http_idle_timeout: impl Into<Option<Duration>>) -> Self {
         Self { http_idle_timeout: http_idle_timeout.into().unwrap_or(Duration::MAX), ..self }
     }
 
-    /// Sets the memory that the process may use, in bytes, from which all large limits follow. Default: the limit of
-    /// its cgroup on Linux. If it has none: 1 GiB, or the memory of a smaller machine.
+    /// Sets how much memory the process can use, in bytes. The server sizes its budgets and queues from this value.
     ///
-    /// Connections, joins and presences may keep half of it. Beyond that, new clients get 503 with `Retry-After`. If
-    /// neither a cgroup nor the application has stated the memory, they may fill the machine instead.
+    /// Default: the cgroup's limit on Linux. Without one, the server assumes 1 GiB, or the machine's memory if that's
+    /// less.
     ///
-    /// Three parts each have a quarter of the memory, and shrink to a sixteenth as clients come. One is for the
-    /// [output](Self::with_output_budget_bytes), and one for the server's own queues. The third is the input budget:
-    /// messages that are arriving or wait to be handled, and the bodies that mounts read from clients. A message above
-    /// 64 KiB waits for about 10 s until its whole size fits. After that, the server closes the connection with 1013,
-    /// or rejects the request. Up to 16 KiB for each connection do not count.
+    /// Connections, joins and presences can use half of the memory. After that, new clients get a 503 with
+    /// `Retry-After`. If neither a cgroup nor your code sets a limit, they can fill the machine's memory instead.
+    ///
+    /// Three other parts get a quarter of the memory each, and shrink to a sixteenth as more clients connect:
+    ///
+    /// - The [output budget](Self::with_output_budget_bytes) holds messages that clients haven't read yet.
+    /// - The server's internal queues hold messages on their way between threads and nodes.
+    /// - The input budget holds incoming messages until they're handled, as well as request bodies that mounts read.
+    ///   The first 16 KiB of each connection doesn't count.
+    ///
+    /// A message over 64 KiB waits until the input budget has space for all of it. If it's still waiting after about 10
+    /// s, the server closes the connection with 1013 or rejects the request.
     #[must_use]
     pub fn with_memory_bytes(self, memory_bytes: usize) -> Self {
         Self { memory: MemorySize::Limit(memory_bytes), ..self }
     }
 
-    /// Adds an address to listen on with its own settings, such as TLS or trusted proxies, or a Unix socket. A server
-    /// can have up to 64 listeners. If it has any, [`listen`](Self::listen) is ignored.
+    /// Adds an address or Unix socket to listen on, with its own settings for TLS and trusted proxies.
+    ///
+    /// A server can have up to 64 listeners. Once you add one, [`listen`](Self::listen) is ignored.
     #[must_use]
     pub fn with_listener(mut self, listener: Listener) -> Self {
         self.listeners.push(listener);
@@ -205,24 +246,25 @@ impl Config {
         Self { listeners: listeners.into_iter().collect(), ..self }
     }
 
-    /// Sets the number of workers, each with its own thread; 0 counts as 1. Default: one per core.
+    /// Sets the number of worker threads.
     ///
-    /// A worker keeps its [read buffer](Self::with_read_buffer_bytes), and up to 8 MiB more while it handles messages
-    /// of 128 KiB or more.
+    /// Default: one per core. A value of 0 is treated as 1. Each worker allocates a [read
+    /// buffer](Self::with_read_buffer_bytes), plus up to 8 MiB while it's handling messages of 128 KiB or more.
     #[must_use]
     pub fn with_threads(self, threads: usize) -> Self {
         Self { threads: threads.max(1), ..self }
     }
 
-    /// Makes a worker without work poll for new work for up to `spin` before it sleeps. The maximum is 50 us; a longer
-    /// time counts as 50 us. The worker polls only if work has recently arrived within this time, and lets other tasks
-    /// of the runtime run in between. Default: zero, so the worker sleeps immediately.
+    /// Sets how long an idle worker busy-polls for new work before it sleeps.
     ///
-    /// This lowers the latency of request and response over a few connections, because most of it is the time to wake
-    /// the worker. In return, one core is busy while these connections are active. Under load, and while all
-    /// connections are silent, the option changes nothing.
+    /// Default: zero, so the worker sleeps immediately. Values above 50 µs are treated as 50 µs. The worker polls only
+    /// if work has recently been arriving within this time, and it lets the runtime's other tasks run between polls.
     ///
-    /// `bench/README.md` in the repository shows how to measure the latency and the CPU use.
+    /// Polling reduces round-trip latency when there are only a few connections, because most of that latency is the
+    /// time it takes to wake the worker. The cost is one busy core while those connections are active. The option has
+    /// no effect under load or while all connections are silent.
+    ///
+    /// To measure the latency and CPU usage, see `bench/README.md` in the repository.
     #[must_use]
     pub fn with_spin(self, spin: Duration) -> Self {
         Self { spin: spin.min(MAX_SPIN), ..self }
@@ -231,32 +273,32 @@ impl Config {
 
 /// Methods that read the options, for example to print them.
 impl Config {
-    /// The [listeners](Self::with_listener), in the order in which they were added.
+    /// Returns the [listeners](Self::with_listener), in the order in which they were added.
     #[must_use]
     pub fn listeners(&self) -> &[Listener] {
         &self.listeners
     }
 
-    /// The [maximum number of connections from one address](Self::with_max_connections_per_address), if there is one.
+    /// Returns the [maximum number of connections from one address](Self::with_max_connections_per_address), if any.
     #[must_use]
     pub fn max_connections_per_address(&self) -> Option<usize> {
         self.max_connections_per_address
     }
 
-    /// Whether [private addresses are exempt](Self::with_private_addresses_exempt) from the limit per address.
+    /// Returns whether [private addresses are exempt](Self::with_private_addresses_exempt) from the limit per address.
     #[must_use]
     pub fn exempts_private_addresses(&self) -> bool {
         self.exempts_private_addresses
     }
 
-    /// The [memory](Self::with_memory_bytes) from which the large limits follow, in bytes.
+    /// Returns the [amount of memory](Self::with_memory_bytes) that the server sizes its budgets for, in bytes.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
         let (MemorySize::Limit(bytes) | MemorySize::Assumed(bytes)) = self.memory;
         bytes
     }
 
-    /// The [secrets that are masked](Self::with_redaction) in logs and for observers.
+    /// Returns the [secrets that are masked](Self::with_redaction) in logs and for observers.
     #[must_use]
     pub fn redaction(&self) -> &Redaction {
         &self.redaction

@@ -22,9 +22,7 @@ use crate::send_error::SendError;
 use crate::worker::turn::{ConnectionSlot, Turn};
 use crate::worker::turn_queue::has_commands;
 
-/// A connection in a callback of its handler. It also gives access to the worker.
-///
-/// The callbacks of a channel get another type, `wingbeat::Context`.
+/// Gives a [`Handler`](crate::Handler) callback access to its connection and its worker.
 ///
 /// ```
 /// # use wingbeat_transport::*;
@@ -37,6 +35,8 @@ use crate::worker::turn_queue::has_commands;
 /// }
 /// # }
 /// ```
+///
+/// Channel callbacks receive a different type, `wingbeat::Context`.
 // This type is also the worker's private dispatcher: its methods in `worker/messages.rs`, `worker/callbacks.rs` and
 // `worker/input_budget.rs` decode the input, count it in the budget, and call the handler.
 pub struct Context<'a> {
@@ -87,37 +87,41 @@ impl Context<'_> {
 }
 
 impl Context<'_> {
-    /// The connection's id.
+    /// Returns the connection's ID.
     #[must_use]
     pub fn id(&self) -> ConnectionId {
         ConnectionId { index: self.index, generation: self.connection_ref().generation, worker: self.turn.worker() }
     }
 
-    /// A handle to the connection for other threads and tasks.
+    /// Returns a handle that other tasks and threads can use to send to this connection.
     #[must_use]
     pub fn handle(&self) -> ConnectionHandle {
         self.turn.workers.handle(self.id())
     }
 
-    /// The client's address: the one from a trusted proxy, else the other end of the TCP connection; see
-    /// [`Listener`](crate::listen::Listener). `None` for a Unix socket, and possibly after the client has disconnected.
+    /// Returns the client's address.
+    ///
+    /// If a [trusted proxy](crate::listen::Listener) reports an address, this is that address. Otherwise, it's the
+    /// other end of the TCP connection. Returns `None` for a Unix socket, and possibly after the client has
+    /// disconnected.
     #[must_use]
     pub fn peer_addr(&self) -> Option<SocketAddr> {
         self.connection_ref().peer_addr()
     }
 
-    /// Whether messages can be sent: the handshake is done, the server has not sent a Close, and no write has failed.
+    /// Returns whether messages can be sent: the handshake is done, the server has not sent a Close, and no write has
+    /// failed.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.connection_ref().life.is_open()
     }
 
-    /// Sends a message. It is written at the end of the worker's turn.
+    /// Queues a message, which is written at the end of the worker's turn.
     ///
     /// # Errors
-    /// [`SendError::Closed`] after the server has sent a Close; [`SendError::Full`] if the peer does not read and its
-    /// output queue is full, see [`SocketOptions::with_max_output`](crate::SocketOptions::with_max_output);
-    /// [`SendError::MessageNotFinished`] while a message is being sent in fragments.
+    /// - Returns [`SendError::Closed`] if the server has sent a Close frame.
+    /// - Returns [`SendError::Full`] if the client's [output queue](crate::SocketOptions::with_max_output) is full.
+    /// - Returns [`SendError::MessageNotFinished`] while another message is being sent in fragments.
     #[inline]
     pub fn send(&mut self, message: Message<'_>) -> Result<(), SendError> {
         let state = &mut self.turn.state;
@@ -127,7 +131,7 @@ impl Context<'_> {
         self.prepare().send(message, SenderKind::Handler)
     }
 
-    /// Whether compression was negotiated.
+    /// Returns whether compression was negotiated.
     #[must_use]
     pub fn is_compressed(&self) -> bool {
         self.connection_ref().pool.is_some()
@@ -146,14 +150,16 @@ impl Context<'_> {
     /// ```
     ///
     /// # Errors
-    /// As [`send`](Self::send).
+    /// Returns the same errors as [`send`](Self::send).
     pub fn send_encoded(&mut self, message: &EncodedMessage) -> Result<(), SendError> {
         self.prepare().send_encoded(message, SenderKind::Handler, &mut CorkedFrames::default())
     }
 
-    /// Sends the next fragment of a message. The first fragment starts the message, and `is_final` ends it. All
-    /// fragments must be of the same kind. Until the end, the handler may send only fragments, [`ping`](Self::ping),
-    /// [`pong`](Self::pong) and [`close`](Self::close). Messages that others send to the connection wait for the end.
+    /// Sends the next fragment of a message.
+    ///
+    /// The first fragment starts the message, and `is_final` ends it. All fragments must be of the same kind. Until the
+    /// message ends, the handler can only send more fragments or call [`ping`](Self::ping), [`pong`](Self::pong) or
+    /// [`close`](Self::close). Messages from other senders are held back.
     ///
     /// To send a message of any size with limited memory, send fragments until [`is_congested`](Self::is_congested)
     /// returns `true`, and continue in [`handle_drained`](crate::Handler::handle_drained).
@@ -168,53 +174,55 @@ impl Context<'_> {
     /// ```
     ///
     /// # Errors
-    /// [`SendError::NoRoom`] if the output queue has no space: the fragment was not sent, and can be sent again when
-    /// `handle_drained` is called. [`SendError::MessageNotFinished`] if a message of the other kind, or one of a
-    /// [`MessageStream`](crate::MessageStream), is not finished. [`SendError::Closed`] after the server has sent a
-    /// Close.
+    /// - Returns [`SendError::NoRoom`] if the output queue is full. You can send the fragment again in
+    ///   `handle_drained`.
+    /// - Returns [`SendError::MessageNotFinished`] if a message of the other kind, or a
+    ///   [`MessageStream`](crate::MessageStream), is unfinished.
+    /// - Returns [`SendError::Closed`] if the server has sent a Close frame.
     pub fn send_fragment(&mut self, fragment: Message<'_>, is_final: bool) -> Result<(), SendError> {
         self.prepare().send_fragment(HANDLER, fragment, is_final)
     }
 
-    /// Whether a message is being sent in fragments and is not finished.
+    /// Returns whether a message is being sent in fragments and is not finished.
     #[must_use]
     pub fn is_streaming(&self) -> bool {
         self.connection_ref().is_streaming
     }
 
-    /// Sends a Ping. [`Handler::handle_pong`](crate::Handler::handle_pong) gets the Pong.
+    /// Sends a Ping. [`Handler::handle_pong`](crate::Handler::handle_pong) receives the Pong.
     ///
     /// # Errors
-    /// [`SendError::ControlTooLong`] if `payload` is longer than 125 bytes, else as [`send`](Self::send). Between
-    /// fragments, [`SendError::NoRoom`] as [`send_fragment`](Self::send_fragment).
+    /// Returns [`SendError::ControlTooLong`] if `payload` is longer than 125 bytes, and otherwise the same errors as
+    /// [`send`](Self::send). Between fragments, it can also return [`SendError::NoRoom`], like
+    /// [`send_fragment`](Self::send_fragment).
     pub fn ping(&mut self, payload: &[u8]) -> Result<(), SendError> {
         self.prepare().send_control(Opcode::Ping, payload)
     }
 
     /// Sends an unsolicited Pong, which can serve as a heartbeat in one direction (RFC 6455 §5.5.3). The server answers
-    /// Pings by itself.
+    /// Pings automatically.
     ///
     /// # Errors
-    /// As [`ping`](Self::ping).
+    /// Returns the same errors as [`ping`](Self::ping).
     pub fn pong(&mut self, payload: &[u8]) -> Result<(), SendError> {
         self.prepare().send_control(Opcode::Pong, payload)
     }
 
-    /// The negotiated subprotocol, if there is one.
+    /// Returns the negotiated subprotocol, if any.
     #[must_use]
     pub fn subprotocol(&self) -> Option<&str> {
         self.connection_ref().rare.as_ref()?.subprotocol.as_deref()
     }
 
-    /// The negotiated parameters of permessage-deflate: the window sizes and context takeover of both sides. `None` if
-    /// compression was not negotiated.
+    /// Returns the negotiated parameters of permessage-deflate: the window sizes and context takeover of both sides.
+    /// Returns `None` if compression was not negotiated.
     #[must_use]
     pub fn deflate(&self) -> Option<DeflateParams> {
         self.connection_ref().protocol.deflate()
     }
 
-    /// Sets whether later messages are compressed, if compression was negotiated. Default: [`Compression::Auto`].
-    /// For shared messages, see [`EncodedMessage`], only `Never` makes a difference.
+    /// Sets whether later messages are compressed, if compression was negotiated. Default: [`Compression::Auto`]. For
+    /// an [`EncodedMessage`], which is shared between connections, only `Never` has an effect.
     ///
     /// ```
     /// # use wingbeat_transport::*;
@@ -231,36 +239,42 @@ impl Context<'_> {
         self.prepare().compression = compression;
     }
 
-    /// Changes the [idle timeout](crate::SocketOptions::with_idle_timeout), counted from now; `None` for no limit. This
-    /// has no effect if the connection has a [`KeepAlive`](crate::options::KeepAlive).
+    /// Changes this connection's [idle timeout](crate::SocketOptions::with_idle_timeout), starting now.
+    ///
+    /// Pass `None` for no limit. This has no effect if the connection has a [`KeepAlive`](crate::options::KeepAlive).
     pub fn set_idle_timeout(&mut self, idle_timeout: impl Into<Option<Duration>>) {
         let idle_timeout = idle_timeout.into();
         self.connection().change_life(|life| life.set_idle_timeout(idle_timeout));
     }
 
-    /// Changes the limits for received messages. They apply from the next frame on. If an incomplete message already
-    /// exceeds them, its next frame ends the connection.
+    /// Changes the limits on incoming messages, starting with the next frame.
+    ///
+    /// If a partly received message already exceeds the new limits, its next frame closes the connection.
     pub fn set_limits(&mut self, limits: Limits) {
         self.connection().protocol.set_limits(limits);
     }
 
-    /// Whether the peer reads too slowly: its socket accepts no more data, and more than
-    /// the [congestion limit](crate::SocketOptions::with_congested_bytes) is queued. If much is queued, this
-    /// first tries to write it. The connection stays congested until at most half of that is queued. Then
-    /// [`Handler::handle_drained`](crate::Handler::handle_drained) is called once.
+    /// Returns whether the client is reading too slowly to keep up.
+    ///
+    /// A connection is congested when its TCP socket accepts no more data and the queued output exceeds the [congestion
+    /// limit](crate::SocketOptions::with_congested_bytes). If a lot is queued, this method tries to write it first. The
+    /// connection stays congested until the queue is down to half the limit, and the server then calls
+    /// [`Handler::handle_drained`](crate::Handler::handle_drained) once.
     pub fn is_congested(&mut self) -> bool {
         self.settle();
         self.connection().is_congested()
     }
 
-    /// The number of messages to this connection that were dropped so far, see [`WhenFull`](crate::options::WhenFull).
+    /// Returns how many messages to this connection have been [dropped](crate::options::WhenFull).
     #[must_use]
     pub fn dropped(&self) -> u64 {
         self.connection_ref().rare.as_ref().map_or(0, |rare| rare.dropped)
     }
 
-    /// The time that the peer took to answer the server's last Ping. `None` before the first answer, and without
-    /// a [`KeepAlive`](crate::options::KeepAlive).
+    /// Returns the round-trip time of the server's last Ping.
+    ///
+    /// Returns `None` until the first Pong arrives, or if the connection has no
+    /// [`KeepAlive`](crate::options::KeepAlive).
     #[must_use]
     pub fn rtt(&self) -> Option<Duration> {
         self.connection_ref().life.keep_alive()?.rtt
@@ -272,20 +286,22 @@ impl Context<'_> {
         self.connection().close(Cause::Local, code, reason);
     }
 
-    /// Stops reading from the peer until [`resume`](Self::resume), so that TCP slows the peer down. Messages that were
-    /// already read are not delivered until then, either. The idle timeout does not end the connection while input
-    /// waits. This has no effect after the server has sent a Close, because it must read the peer's answer.
+    /// Stops reading from the client until you call [`resume`](Self::resume).
+    ///
+    /// TCP flow control slows the client down, and messages that were already read are held back too. The idle timeout
+    /// doesn't close the connection while input is waiting. This method has no effect once the server has sent a Close
+    /// frame, because the server has to read the client's response.
     pub fn pause(&mut self) {
         self.settle();
         self.connection().life.pause(PauseReason::Application);
     }
 
-    /// Continues to read after [`pause`](Self::pause).
+    /// Resumes reading after [`pause`](Self::pause).
     pub fn resume(&mut self) {
         self.connection().change_life(|life| life.resume(PauseReason::Application));
     }
 
-    /// The worker, which gives access to its other connections and its local state.
+    /// Returns the worker, which gives access to its other connections and its local state.
     pub fn turn(&mut self) -> &mut Turn {
         self.settle();
         self.turn

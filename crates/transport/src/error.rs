@@ -10,9 +10,9 @@ use crate::server::tls::TlsError;
 /// The maximum number of addresses that a server listens on. Their indices are stored as `u8`.
 pub(crate) const MAX_LISTENERS: usize = 64;
 
-/// The server could not start.
+/// The error returned when a server can't start.
 ///
-/// An endpoint with channels returns another type, `wingbeat::Error`, which can contain this one.
+/// An endpoint with channels returns `wingbeat::Error` instead, which can contain this error.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -21,7 +21,7 @@ pub enum Error {
     Listen {
         /// The address to listen on.
         address: SocketAddr,
-        /// The error of the operating system.
+        /// The operating system error.
         source: io::Error,
     },
     /// The path of a Unix socket is in use, or not permitted.
@@ -29,7 +29,7 @@ pub enum Error {
     ListenUnix {
         /// The path to listen on.
         path: std::path::PathBuf,
-        /// The error of the operating system.
+        /// The operating system error.
         source: io::Error,
     },
     /// There are more than 64 addresses to listen on.
@@ -46,7 +46,7 @@ pub enum Error {
         /// What is wrong with the path.
         why: &'static str,
     },
-    /// The operating system refuses a handler for Ctrl-C or SIGTERM.
+    /// The handler for Ctrl-C or SIGTERM could not be installed.
     #[error("cannot catch signals: {0}")]
     Signals(#[source] io::Error),
 }

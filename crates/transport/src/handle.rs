@@ -13,12 +13,7 @@ use crate::worker::command::Command;
 use crate::worker::inbox::Inbox;
 use crate::worker::turn::Turn;
 
-/// A handle to a connection, for any thread. It does not keep the connection open. A clone increments a reference
-/// count. [`Turn::send_to`](crate::workers::Turn::send_to) and similar methods need only the [`id`](Self::id), which is `Copy`.
-///
-/// The worker executes the commands of one thread in order. A method returns `Ok` when the command is in the worker's
-/// inbox. The connection may end before the worker executes the command;
-/// [`Handler::handle_close`](crate::Handler::handle_close) reports that.
+/// A handle for sending to a connection from any task or thread.
 ///
 /// ```
 /// # use wingbeat_transport::*;
@@ -31,6 +26,13 @@ use crate::worker::turn::Turn;
 /// });
 /// # }
 /// ```
+///
+/// Cloning is cheap, and a handle doesn't keep the connection open. [`Turn::send_to`](crate::workers::Turn::send_to)
+/// and similar methods need only the connection's [`id`](Self::id), which is `Copy`.
+///
+/// Each method puts a command in the worker's inbox, and the worker runs each thread's commands in order. `Ok` means
+/// only that the command was queued. If the connection closes before the command runs,
+/// [`Handler::handle_close`](crate::Handler::handle_close) reports the close.
 #[derive(Clone, Debug)]
 pub struct ConnectionHandle {
     pub(crate) id: ConnectionId,
@@ -38,23 +40,25 @@ pub struct ConnectionHandle {
 }
 
 impl ConnectionHandle {
-    /// The connection's id.
+    /// Returns the connection's ID.
     #[must_use]
     pub fn id(&self) -> ConnectionId {
         self.id
     }
 
-    /// Sends a message. If the peer does not read and its output queue is full, the mount's
-    /// [`WhenFull`](crate::options::WhenFull) decides what happens.
+    /// Queues a message without waiting.
+    ///
+    /// If the client's output queue is full, the connection's [`WhenFull`](crate::options::WhenFull) policy decides
+    /// what happens.
     ///
     /// # Errors
-    /// [`SendError::Busy`] if the worker's inbox is full, [`SendError::Closed`] if the worker has ended.
+    /// Returns [`SendError::Busy`] if the worker's inbox is full, or [`SendError::Closed`] if the worker has stopped.
     pub fn send(&self, message: EncodedMessage) -> Result<(), SendError> {
         self.inbox.post(Command::Send { to: self.id, message, written: None })
     }
 
-    /// As [`send`](Self::send), but the message is never [dropped](crate::options::WhenFull). Use it to answer a message of the
-    /// peer.
+    /// Like [`send`](Self::send), but the message is never [dropped](crate::options::WhenFull). Use it to respond to a
+    /// message from the client.
     ///
     /// ```
     /// # use wingbeat_transport::*;
@@ -65,7 +69,7 @@ impl ConnectionHandle {
     /// ```
     ///
     /// # Errors
-    /// As [`send`](Self::send).
+    /// Returns the same errors as [`send`](Self::send).
     pub fn reply(&self, message: EncodedMessage) -> Result<(), SendError> {
         self.inbox.post(Command::Reply { to: self.id, message })
     }
@@ -85,8 +89,8 @@ impl ConnectionHandle {
     /// # }
     /// ```
     ///
-    /// # Errors
-    /// As [`send`](Self::send), and [`SendError::Closed`] if the connection is closed.
+    /// # Errors Returns [`SendError::Closed`] if the connection is closed, and otherwise the same errors as
+    /// [`send`](Self::send).
     pub async fn send_and_wait(&self, message: EncodedMessage) -> Result<(), SendError> {
         let (written, answer) = oneshot::channel();
         self.inbox.post(Command::Send { to: self.id, message, written: Some(written) })?;
@@ -104,7 +108,7 @@ impl ConnectionHandle {
     /// ```
     ///
     /// # Errors
-    /// As [`send`](Self::send). After an error, none of the messages is sent.
+    /// Returns the same errors as [`send`](Self::send). After an error, none of the messages is sent.
     pub fn send_many(&self, messages: impl IntoIterator<Item = EncodedMessage>) -> Result<(), SendError> {
         let messages: Vec<_> = messages.into_iter().collect();
         self.run(move |turn, id| {
@@ -129,15 +133,16 @@ impl ConnectionHandle {
     /// ```
     ///
     /// # Errors
-    /// As [`send`](Self::send).
+    /// Returns the same errors as [`send`](Self::send).
     pub fn info(&self, info: impl std::any::Any + Send) -> Result<(), SendError> {
         self.inbox.post(Command::Info { to: self.id, info: Box::new(info) })
     }
 
-    /// Sends a Ping. [`Handler::handle_pong`](crate::Handler::handle_pong) gets the Pong.
+    /// Sends a Ping. [`Handler::handle_pong`](crate::Handler::handle_pong) receives the Pong.
     ///
     /// # Errors
-    /// [`SendError::ControlTooLong`] if `payload` is longer than 125 bytes, else as [`send`](Self::send).
+    /// Returns [`SendError::ControlTooLong`] if `payload` is longer than 125 bytes, and otherwise the same errors as
+    /// [`send`](Self::send).
     pub fn ping(&self, payload: &[u8]) -> Result<(), SendError> {
         let payload = control_payload(payload)?;
         self.run(move |turn, id| {
@@ -148,7 +153,7 @@ impl ConnectionHandle {
     /// Sends an unsolicited Pong (RFC 6455 §5.5.3).
     ///
     /// # Errors
-    /// As [`ping`](Self::ping).
+    /// Returns the same errors as [`ping`](Self::ping).
     pub fn pong(&self, payload: &[u8]) -> Result<(), SendError> {
         let payload = control_payload(payload)?;
         self.run(move |turn, id| {
@@ -159,7 +164,7 @@ impl ConnectionHandle {
     /// Starts the closing handshake, after all earlier messages.
     ///
     /// # Errors
-    /// As [`send`](Self::send).
+    /// Returns the same errors as [`send`](Self::send).
     pub fn close(&self, code: CloseCode, reason: &str) -> Result<(), SendError> {
         self.inbox.post(Command::Close { to: self.id, code, reason: reason.into() })?;
         self.inbox.credits().close(self.id);

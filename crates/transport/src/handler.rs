@@ -9,12 +9,12 @@ use wingbeat_websocket::{Fragment, Message, OwnedMessage};
 use crate::closed::Closed;
 use crate::context::Context;
 
-/// A value of any type that is sent to a handler; see [`Handler::handle_info`].
+/// A value of any type that your code sends to [`Handler::handle_info`].
 ///
-/// A channel gets another type, `wingbeat::Info`.
+/// Channels receive a different type, `wingbeat::Info`.
 pub type Info = Box<dyn Any + Send>;
 
-/// The callbacks of one connection, similar to Cowboy's `cowboy_websocket`.
+/// The callbacks for one plain WebSocket connection, similar to Cowboy's `cowboy_websocket`.
 ///
 /// ```
 /// # use wingbeat_transport::*;
@@ -35,15 +35,16 @@ pub type Info = Box<dyn Any + Send>;
 /// let server = Server::new(Config::default()).handler("/count", SocketOptions::default(), |_| Ok(Counter(0)));
 /// ```
 ///
-/// The callbacks are synchronous and run on the thread of the connection's worker. What they send is written together,
-/// at the end of the worker's turn. **A callback that blocks its thread stalls every connection of that worker**: do
-/// long work in a task, and send the result to the handler with
-/// [`ConnectionHandle::info`](crate::ConnectionHandle::info).
+/// Callbacks are synchronous and run on the connection's worker thread. Everything they send is written together at the
+/// end of the worker's turn.
 ///
-/// If a callback panics, the server closes its connection with 1011. Other connections are not affected.
+/// **Never block in a callback**, because that stalls every connection on the same worker. Move long-running work into
+/// a task, and pass its result to the handler with [`ConnectionHandle::info`](crate::ConnectionHandle::info).
 ///
-/// An async function is not a handler, so the following does not compile. Mount such a function with
-/// [`Server::socket`](crate::Server::socket).
+/// If a callback panics, the server closes that connection with 1011. Other connections aren't affected.
+///
+/// An async function isn't a handler, so the following doesn't compile. Pass such a function to
+/// [`Server::socket`](crate::Server::socket) instead.
 ///
 /// ```compile_fail,E0277
 /// use wingbeat_transport::WebSocket;
@@ -65,7 +66,7 @@ pub trait Handler: Any + Send {
     /// [`Context::deflate`] return what was negotiated in the handshake.
     fn handle_open(&mut self, cx: &mut Context<'_>) {}
 
-    /// Called for each complete message. Its fragments are joined.
+    /// Called for each complete message. A fragmented message is reassembled first.
     fn handle_message(&mut self, message: Message<'_>, cx: &mut Context<'_>);
 
     /// For the handler of a loop: a message that already has its own memory, and so needs no copy.
@@ -103,22 +104,45 @@ pub trait Handler: Any + Send {
     /// Called for each Ping. The server has already queued the Pong, ahead of any message that this callback sends.
     fn handle_ping(&mut self, payload: &[u8], cx: &mut Context<'_>) {}
 
-    /// Called for each Pong, also for unsolicited ones. Pongs that answer the server's own Pings are not reported.
+    /// Called for each Pong, including unsolicited ones. Pongs that answer the server's automatic Pings aren't
+    /// reported.
     fn handle_pong(&mut self, payload: &[u8], cx: &mut Context<'_>) {}
 
     /// Called for each value from [`ConnectionHandle::info`](crate::ConnectionHandle::info) or
     /// [`Turn::info`](crate::workers::Turn::info).
     fn handle_info(&mut self, info: Info, cx: &mut Context<'_>) {}
 
-    /// Called once when a [congested](Context::is_congested) connection has written enough: at most half of
-    /// the [congestion limit](crate::SocketOptions::with_congested_bytes) is still queued. A handler that
-    /// stopped sending because of congestion continues here.
+    /// Called once when a [congested](Context::is_congested) client catches up.
+    ///
+    /// At this point, the queue is down to half the [congestion limit](crate::SocketOptions::with_congested_bytes). If
+    /// your handler stopped sending because of congestion, resume here.
+    ///
+    /// ```
+    /// use wingbeat_transport::{Context, Handler, Message};
+    ///
+    /// struct Download {
+    ///     lines: std::vec::IntoIter<String>,
+    /// }
+    ///
+    /// impl Handler for Download {
+    ///     fn handle_message(&mut self, _: Message<'_>, cx: &mut Context<'_>) {
+    ///         self.handle_drained(cx);
+    ///     }
+    ///
+    ///     fn handle_drained(&mut self, cx: &mut Context<'_>) {
+    ///         while !cx.is_congested() {
+    ///             let Some(line) = self.lines.next() else { return };
+    ///             let _ = cx.send(Message::Text(&line));
+    ///         }
+    ///     }
+    /// }
+    /// ```
     // The server also calls this during congestion, at most once a second, if the peer reads, `Context::take_missed`
     // has dropped messages to report, and only messages with a `Shedding` keep the connection congested.
     fn handle_drained(&mut self, cx: &mut Context<'_>) {}
 
-    /// Called exactly once, as the last callback, when the connection has ended for any reason. Nothing can be sent any
-    /// more.
+    /// Called exactly once, when the connection has closed for any reason. This is the last callback, and it can't send
+    /// anything.
     fn handle_close(&mut self, closed: Closed, cx: &mut Context<'_>) {}
 
     /// For the log: the server has sent its Close, and `closed` has the cause. [`handle_close`](Self::handle_close) may
@@ -126,14 +150,15 @@ pub trait Handler: Any + Send {
     #[doc(hidden)]
     fn note_closing(&mut self, closed: &Closed) {}
 
-    /// The handler's name in the log and in metrics, if one of its callbacks blocks the worker. Default: the name of
-    /// the type.
+    /// Returns the name that logs and metrics use for this handler if one of its callbacks blocks the worker. Default:
+    /// the type's name.
     fn name(&self) -> &'static str {
         std::any::type_name::<Self>()
     }
 
-    /// The client's name in the server's log lines about this connection, such as `user:7`. It must not be a secret.
-    /// Default: none, so the lines have only the client's address.
+    /// Returns a name for the client, such as `user:7`, to include in log lines about this connection.
+    ///
+    /// The name must not be a secret. Default: `None`, so log lines show only the client's address.
     fn socket_id(&self) -> Option<&str> {
         None
     }

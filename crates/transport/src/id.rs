@@ -3,19 +3,19 @@
 
 use std::fmt;
 
-/// The id of a worker of a server: 0 to [`Workers::len`](crate::workers::Workers::len) - 1.
+/// The ID of a worker, from 0 to [`Workers::len`](crate::workers::Workers::len) - 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WorkerId(pub(crate) u16);
 
 impl WorkerId {
-    /// The worker's number, from 0.
+    /// Returns the worker's index, starting at 0.
     #[must_use]
     pub fn index(self) -> usize {
         usize::from(self.0)
     }
 }
 
-/// The id of a connection. A worker reuses an id only after 2^32 further connections.
+/// The ID of a connection. A worker reuses an ID only after 2^32 more connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnectionId {
     pub(crate) index: u32,
@@ -24,14 +24,14 @@ pub struct ConnectionId {
 }
 
 impl ConnectionId {
-    /// The worker to which the connection belongs.
+    /// Returns the worker to which the connection belongs.
     #[must_use]
     pub fn worker(self) -> WorkerId {
         self.worker
     }
 }
 
-/// A short form for logs: worker, index and generation.
+/// Formats the ID in a short form for logs: worker, index and generation.
 impl fmt::Display for ConnectionId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}.{}", self.worker.0, self.index, self.generation)

@@ -1,4 +1,4 @@
-//! Connections in memory, without a socket, for tests and for transports such as long polling.
+//! In-memory connections that need no network socket, for tests and for transports such as long polling.
 //!
 //! [`memory()`] creates both ends. Pass the [`MemoryStream`] to [`Workers::open`](crate::workers::Workers::open), and
 //! act as the client through the [`MemoryClient`].

@@ -1,4 +1,4 @@
-//! Where a server listens: TCP ports, Unix sockets, TLS, and the proxies that it trusts.
+//! Options for listening: TCP ports, Unix sockets, TLS and trusted proxies.
 //!
 //! Describe each address as a [`Listener`], and pass it to [`Config::with_listener`](crate::Config::with_listener).
 

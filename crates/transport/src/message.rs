@@ -9,12 +9,13 @@ use wingbeat_websocket::deflate::{DeflateConfig, DeflatePool};
 use wingbeat_websocket::hooks::{encode_server_frame_with, encode_server_header};
 use wingbeat_websocket::{Message, MessageKind, Opcode, OwnedMessage, encode_server_frame};
 
-/// An encoded message: a frame with header and payload, shared by all connections that receive it. A clone increments a
-/// reference count.
+/// A message that is encoded once and can be sent to many connections.
 ///
-/// If receivers have negotiated compression, the message is compressed once for each window size, when the first
-/// receiver needs it, and the compressed frame is shared, too. After such a message, a connection with context takeover
-/// starts with a fresh context.
+/// It holds a complete frame, including the header. Cloning only increments a reference count.
+///
+/// For connections that use compression, the message is compressed once per window size, when it's first needed, and
+/// the compressed frame is shared too. After sending such a message, a connection with context takeover starts over
+/// with a fresh context.
 #[derive(Clone, Debug)]
 pub struct EncodedMessage {
     frames: Arc<EncodedFrames>,
@@ -79,11 +80,12 @@ impl EncodedMessage {
         Self::from_frame(frame, payload.len())
     }
 
-    /// Encodes the payload that `write` appends to a buffer. `write` must not change what the buffer
-    /// already contains, and text must be UTF-8.
+    /// Encodes the payload that `write` appends to a buffer.
+    ///
+    /// `write` must not change what the buffer already contains, and text must be valid UTF-8.
     ///
     /// # Errors
-    /// The error of `write`.
+    /// Returns an error if `write` does.
     pub fn try_with<E>(kind: MessageKind, write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>) -> Result<Self, E> {
         let mut frame = SMALL_FRAME.try_with(Cell::take).unwrap_or_default();
         frame.clear();
@@ -109,7 +111,7 @@ impl EncodedMessage {
         Self { frames: Arc::new(EncodedFrames { plain: frame.into(), header_bytes, deflated: OnceLock::new() }) }
     }
 
-    /// The frame: header and payload.
+    /// Returns the whole frame, including its header.
     #[must_use]
     pub fn as_frame(&self) -> &Bytes {
         &self.frames.plain

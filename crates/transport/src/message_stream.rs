@@ -15,8 +15,9 @@ use crate::worker::command::Command;
 use crate::worker::turn::Turn;
 
 impl ConnectionHandle {
-    /// Starts a message that any task can send in fragments, as they become available. Nothing is sent before the first
-    /// fragment.
+    /// Starts a message that any task can send in fragments as they become available.
+    ///
+    /// Nothing is sent until the first fragment.
     #[must_use]
     pub fn stream(&self, kind: MessageKind) -> MessageStream {
         static NEXT: AtomicU64 = AtomicU64::new(HANDLER + 1);
@@ -25,8 +26,7 @@ impl ConnectionHandle {
     }
 }
 
-/// A message that is sent in fragments. If it is dropped after the first fragment and before [`finish`](Self::finish),
-/// the server closes the connection with 1011, because it cannot cancel a message that has begun.
+/// A message that you send in fragments.
 ///
 /// ```
 /// # use wingbeat_transport::*;
@@ -37,6 +37,9 @@ impl ConnectionHandle {
 /// # Ok(())
 /// # }
 /// ```
+///
+/// If you drop the stream after the first fragment without calling [`finish`](Self::finish), the server closes the
+/// connection with 1011, because a WebSocket can't cancel a message that has started.
 #[derive(Debug)]
 pub struct MessageStream {
     handle: ConnectionHandle,
@@ -47,26 +50,32 @@ pub struct MessageStream {
 }
 
 impl MessageStream {
-    /// Sends the next fragment, and waits until the output queue has space for another. So a message of any size needs
-    /// only the memory of one fragment and of the output queue. Fragments of a text must not split a character.
+    /// Sends the next fragment and waits until the output queue has space for another.
     ///
-    /// If the future is dropped after its first poll, the whole fragment is still sent. If it was never polled, nothing
-    /// is sent.
+    /// A message of any size therefore needs only enough memory for one fragment and the output queue. Text fragments
+    /// must not split a character.
+    ///
+    /// If you drop the future after its first poll, the whole fragment is still sent. If the future was never polled,
+    /// nothing is sent.
     ///
     /// # Errors
-    /// [`SendError::MessageNotFinished`] if another message is being sent in fragments, [`SendError::InvalidUtf8`] if a
-    /// fragment of a text is not UTF-8, [`SendError::NoRoom`] if earlier futures were dropped and their fragments are
-    /// still queued. After these errors the fragment can be sent again. [`SendError::Closed`] if the connection is
-    /// closed, [`SendError::Busy`] if the worker's inbox is full.
+    /// Returns [`SendError::Closed`] if the connection is closed, or [`SendError::Busy`] if the worker's inbox is full.
+    ///
+    /// After any of the following errors, you can try again:
+    ///
+    /// - [`SendError::MessageNotFinished`]: another message is being sent in fragments.
+    /// - [`SendError::InvalidUtf8`]: a text fragment isn't valid UTF-8.
+    /// - [`SendError::NoRoom`]: you dropped earlier futures, and their fragments are still queued.
     pub async fn send(&mut self, fragment: impl Into<Bytes>) -> Result<(), SendError> {
         self.send_part(fragment.into(), false).await
     }
 
-    /// Sends the last fragment, which may be empty, and waits as [`send`](Self::send) does. If the future is dropped
-    /// after its first poll, the message still ends.
+    /// Sends the last fragment, which can be empty, and waits like [`send`](Self::send).
+    ///
+    /// If you drop the future after its first poll, the message is still finished.
     ///
     /// # Errors
-    /// As [`send`](Self::send).
+    /// Returns the same errors as [`send`](Self::send).
     pub async fn finish(mut self, fragment: impl Into<Bytes>) -> Result<(), SendError> {
         let sent = self.send_part(fragment.into(), true).await;
         if sent.is_ok() {

@@ -1,7 +1,7 @@
-//! How a server works with HTTP, tower and axum.
+//! Integration with HTTP, tower and axum.
 //!
-//! If Wingbeat listens, it passes other requests to your [`HttpService`], such as an `axum::Router`. If another server
-//! listens, Wingbeat is a service in that server: [`Mounted`].
+//! Wingbeat's built-in server passes other requests to your [`HttpService`], such as an `axum::Router`. To run Wingbeat
+//! inside your own server instead, use the [`Mounted`] service.
 
 pub use crate::http::config::Http2Config;
 #[cfg(feature = "axum")]

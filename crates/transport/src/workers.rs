@@ -1,8 +1,8 @@
-//! The threads that run the connections, and the tools for tasks that run beside them.
+//! The threads that run connections, and tools for tasks that run alongside them.
 //!
-//! Each connection belongs to one worker. A worker runs a loop, and one pass of that loop is a [`Turn`]. Any thread
-//! can reach the workers through [`Workers`], for example to send one message to many connections. A [`TaskGuard`]
-//! makes a shutdown wait for a task, and [`Signals`] tells when to begin a shutdown.
+//! Each connection belongs to one worker. A worker runs a loop, and each iteration of that loop is a [`Turn`]. Any
+//! thread can reach the workers through [`Workers`], for example to send one message to many connections. A
+//! [`TaskGuard`] makes a shutdown wait for a task, and [`Signals`] tells you when to start a shutdown.
 
 pub use crate::id::{ConnectionId, WorkerId};
 pub use crate::mount::direct::OpenError;

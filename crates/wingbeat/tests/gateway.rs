@@ -1,4 +1,4 @@
-//! Tests the example `gateway`, which the manual shows: each side gets the other's messages, and learns how it has
+//! Tests the example `gateway`, which the manual links to: each side gets the other's messages, and learns how it has
 //! ended.
 
 #[allow(dead_code, reason = "its main is not called")]
@@ -113,12 +113,4 @@ fn a_protocol_error_of_the_upstream_server_becomes_1014() {
     assert_eq!(upstream.frame().0, FIN | CLOSE);
     drop(upstream);
     client.expect_close(1014);
-}
-
-#[test]
-fn the_manual_shows_the_tested_code() {
-    let page = include_str!("../../../docs/guide/coming-from-axum.md");
-    let (_, code) = page.split_once("async fn gateway").expect("a gateway");
-    let (code, _) = code.split_once("```").expect("the end of its block");
-    assert!(include_str!("../examples/gateway.rs").contains(code));
 }

@@ -26,8 +26,10 @@ use crate::server::Server;
 use crate::server::running::Running;
 
 impl Server {
-    /// Starts the workers, and adds the server to an axum application. The returned router also serves the mounts, and
-    /// the handlers of `app` can extract a [`WebSocketUpgrade`](crate::WebSocketUpgrade).
+    /// Starts the workers and adds the server to an axum application.
+    ///
+    /// The returned router also serves the server's mounts, and the handlers in `app` can extract a
+    /// [`WebSocketUpgrade`](crate::WebSocketUpgrade).
     ///
     /// ```no_run
     /// use wingbeat_transport::{Drain, Server};
@@ -41,14 +43,18 @@ impl Server {
     /// }
     /// ```
     ///
-    /// Call this after you have added your routes. A layer applies to the mounts only if you add it to the returned
-    /// router. [`into_service`](Self::into_service) says which options apply, and how long the workers run.
+    /// Call this method after you've added your routes. A layer applies to the mounts only if you add it to the
+    /// returned router. See [`into_service`](Self::into_service) for which options apply and how long the workers run.
+    ///
+    /// Wingbeat takes over plain TCP sockets from axum and sets `TCP_NODELAY` on them. With TLS or HTTP/2, axum keeps
+    /// the socket, so call `set_nodelay(true)` yourself in `axum::serve::ListenerExt::tap_io`. Otherwise, small
+    /// messages can be delayed by about 40 ms.
     ///
     /// # Errors
-    /// As [`into_service`](Self::into_service).
+    /// Returns the same errors as [`into_service`](Self::into_service).
     ///
     /// # Panics
-    /// If `app` has a route at the path of a mount.
+    /// Panics if `app` has a route at the same path as a mount.
     pub fn attach<S: Clone + Send + Sync + 'static>(self, app: Router<S>) -> Result<(Router<S>, Running), Error> {
         let (mounted, running) = self.into_service()?;
         Ok((mounted.attach(app).merge(mounted.router()), running))
@@ -56,12 +62,13 @@ impl Server {
 }
 
 impl Running {
-    /// Runs an axum server as a task, and makes it part of every drain or shutdown. Once the WebSockets have closed,
-    /// axum stops accepting connections. The drain waits for axum's last responses until its time is over, and their
-    /// handlers can still broadcast. See [`Server::attach`] for an example.
+    /// Runs an axum server as a task and includes it in every drain or shutdown.
+    ///
+    /// Once the WebSockets have closed, axum stops accepting connections. The drain then waits for axum's last
+    /// responses until it times out, and their handlers can still broadcast. See [`Server::attach`] for an example.
     ///
     /// # Panics
-    /// Outside of a tokio runtime.
+    /// Panics if called outside a tokio runtime.
     #[must_use = "axum runs only as long as your runtime; await `drain_at_signal` or `drain_at`"]
     pub fn with_axum<L: Listener, M: 'static, S: 'static>(self, server: Serve<L, M, S>) -> Self
     where

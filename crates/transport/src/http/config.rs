@@ -20,7 +20,7 @@ const DEFAULT_WINDOW_BYTES: u32 = 256 << 10;
 /// The size to which the default window grows for an upload. It is hyper's default, and so that of axum.
 const GROWN_WINDOW_BYTES: u32 = 1 << 20;
 
-/// The options of HTTP/2, and the limits of one HTTP/2 connection. `Default` suits a public server.
+/// Options and limits for HTTP/2 connections. The defaults are suitable for a public server.
 ///
 /// The server closes the connection if a client opens and resets more streams in one burst than it may have open (rapid
 /// reset, CVE-2023-44487). Other limits are those of the `h2` crate. For example, it closes the connection if a client
@@ -34,8 +34,9 @@ pub struct Http2Config {
     stream_window: StreamWindow,
     pub(crate) keep_alive_interval: Duration,
     pub(crate) keep_alive_timeout: Duration,
-    /// If no request or WebSocket has been open for this time, the server closes the connection (GOAWAY). Default:
-    /// 620 s. A WebSocket counts as open even if it is silent.
+    /// How long a connection can go without an open request or WebSocket before the server closes it with GOAWAY.
+    ///
+    /// Default: 620 s. A WebSocket counts as open even if it's silent.
     pub idle_timeout: Duration,
 }
 
@@ -64,35 +65,43 @@ impl Default for Http2Config {
 
 impl Http2Config {
     setters! {
-        /// Sets whether the server accepts HTTP/2. Default: yes. If not, it responds to HTTP/2 with 505.
+        /// Sets whether the server accepts HTTP/2. Default: `true`. If HTTP/2 is disabled, the server returns 505.
         fn with_enabled(is_enabled: bool);
-        /// Sets whether clients may open WebSockets over HTTP/2 (RFC 8441). Default: yes. The server announces this in
-        /// its SETTINGS, and browsers then open all WebSockets to an origin on one connection. If not, an extended
-        /// CONNECT is a malformed request.
+        /// Sets whether clients can open WebSockets over HTTP/2 (RFC 8441).
+        ///
+        /// Default: `true`. The server announces support in its SETTINGS frame, and browsers then open all WebSockets
+        /// to an origin on one connection. If you disable this option, the server treats an extended CONNECT as
+        /// malformed.
         fn with_websockets(has_websockets: bool);
-        /// Sets how many requests and WebSockets one connection may have open at once. Default: 256, because a browser
-        /// opens up to 255 WebSockets to one host, all on the same connection. Beyond it the server refuses the stream.
+        /// Sets how many requests and WebSockets one connection can have open at a time.
+        ///
+        /// Default: 256, because a browser opens up to 255 WebSockets to a host, all on the same connection. Above the
+        /// limit, the server rejects the stream.
         fn with_max_concurrent_streams(max_concurrent_streams: u32);
-        /// Sets how often the server sends a PING, and how long the client may take to answer it. Default: 30 s each.
-        /// Without an answer, the server closes the connection with all its WebSockets. The time starts again while the
-        /// client is still reading earlier output.
+        /// Sets how often the server sends a PING frame, and how long the client has to answer it.
+        ///
+        /// Default: 30 s each. If there's no answer, the server closes the connection and all its WebSockets. The
+        /// timeout restarts as long as the client is still reading earlier output.
         fn with_keep_alive(keep_alive_interval: Duration, keep_alive_timeout: Duration);
     }
 
-    /// Sets a fixed window: how many bytes a client may send on one stream before the server has read them. A client
-    /// can upload at most this much in each round trip. If it sends more, the server closes the connection.
+    /// Sets a fixed flow control window for each stream, in bytes.
     ///
-    /// By default, the window begins with 256 KiB. It grows to 1 MiB when a mount or an `axum::Router` reads an upload
+    /// The window is how much a client can send before the server has read it. A client can upload at most this much in
+    /// each round trip. If it sends more, the server closes the connection.
+    ///
+    /// By default, the window starts at 256 KiB. It grows to 1 MiB when a mount or an `axum::Router` reads an upload
     /// faster than it arrives, unless half of the input budget is in use.
     ///
-    /// Unread input counts in the input budget. The window of the connection has space for all its streams, so a paused
+    /// Unread input counts against the input budget. The connection's window has space for all its streams, so a paused
     /// WebSocket does not block the others.
     #[must_use]
     pub fn with_stream_window_bytes(self, stream_window_bytes: u32) -> Self {
         Self { stream_window: StreamWindow::Fixed(stream_window_bytes), ..self }
     }
 
-    /// Sets the time without requests and WebSockets after which the server closes the connection; `None` for no limit.
+    /// Sets how long a connection can stay open without requests or WebSockets. Default: 620 s. Pass `None` for no
+    /// limit.
     #[must_use]
     pub fn with_idle_timeout(self, idle_timeout: impl Into<Option<Duration>>) -> Self {
         Self { idle_timeout: idle_timeout.into().unwrap_or(Duration::MAX), ..self }

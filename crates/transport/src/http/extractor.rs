@@ -32,7 +32,7 @@ const NOT_ATTACHED: &str = "WebSocketUpgrade found no Wingbeat server for this r
 const NOT_UPGRADABLE: &str = "WebSocketUpgrade expected a request from a connection that hyper can upgrade. In a test, \
     listen on a port instead of calling the router";
 
-/// An axum extractor that opens a [`WebSocket`], beside other extractors and behind layers.
+/// An axum extractor that opens a [`WebSocket`]. It works alongside other extractors and behind layers.
 ///
 /// ```no_run
 /// use axum::{Router, extract::Path, response::Response, routing::any};
@@ -48,12 +48,26 @@ const NOT_UPGRADABLE: &str = "WebSocketUpgrade expected a request from a connect
 /// # Ok::<(), wingbeat_transport::Error>(())
 /// ```
 ///
-/// If Wingbeat listens, as here, the extractor needs no setup. If axum listens, pass the router to
-/// [`Server::attach`](crate::Server::attach), or to `Endpoint::attach` if you have channels. Route with `any`, because
-/// a handshake over HTTP/2 is not a GET.
+/// With Wingbeat's built-in server, as in this example, the extractor needs no setup. If axum runs the server, pass the
+/// router to [`Server::attach`](crate::Server::attach), or to `Endpoint::attach` if you have channels. Register the
+/// route with `any`, because an HTTP/2 handshake isn't a GET request.
 ///
-/// The server's connection limits, drain, statistics and observer apply as they do to a mount.
-/// The [handshake timeout](crate::Config::with_handshake_timeout) does not limit your axum handler.
+/// The server's connection limits, drain, statistics and observer all apply to these WebSockets. The [handshake
+/// timeout](crate::Config::with_handshake_timeout) doesn't apply to your axum handler.
+///
+/// # Differences from axum's extractor
+///
+/// This extractor has axum's subprotocol methods but lacks the following:
+///
+/// | axum | Wingbeat |
+/// |---|---|
+/// | `max_message_size`, `max_frame_size` | [`with_options`](Self::with_options) and [`SocketOptions::with_limits`] |
+/// | the three buffer size options | no equivalent; connections on a worker share buffers |
+/// | `accept_unmasked_frames` | no equivalent; RFC 6455 forbids these frames |
+/// | `on_failed_upgrade` | no equivalent; if the upgrade fails, your callback is dropped without being called |
+/// | the rejection enum | [`WebSocketUpgradeRejection`], a struct without variants or `body_text` |
+///
+/// For differences in behavior, see `AxumSocket`.
 #[must_use = "call `on_upgrade`, and return its response"]
 pub struct WebSocketUpgrade {
     routed: Arc<RoutedUpgrade>,
@@ -64,55 +78,63 @@ pub struct WebSocketUpgrade {
     subprotocol: Option<HeaderValue>,
 }
 
-/// Why a request cannot become a [`WebSocketUpgrade`]: it is not a valid handshake (4xx), the server is full or has
-/// stopped (503), or the setup is missing (500).
+/// The rejection returned when a request can't be extracted as a [`WebSocketUpgrade`].
 ///
-/// To answer such requests yourself, extract `Result<WebSocketUpgrade, WebSocketUpgradeRejection>`.
+/// The status is 4xx if the handshake is invalid, 503 if the server is full or has stopped, and 500 if the router isn't
+/// attached to a server. To respond to these requests yourself, extract
+/// `Result<WebSocketUpgrade, WebSocketUpgradeRejection>`.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", String::from_utf8_lossy(.0.body()))]
 pub struct WebSocketUpgradeRejection(Box<http::Response<Bytes>>);
 
 impl WebSocketUpgrade {
-    /// Sets the options of the connection, including the allowed origins. Default: [`SocketOptions::default`]. Pass an
-    /// `Arc` to let all connections share one copy.
+    /// Sets the connection's options, including the allowed origins.
+    ///
+    /// Default: [`SocketOptions::default`]. Pass an `Arc` to share one copy between all connections.
     pub fn with_options(self, options: impl Into<Arc<SocketOptions>>) -> Self {
         Self { options: options.into(), ..self }
     }
 
-    /// Chooses the first of these subprotocols that the client offers; [`WebSocket::subprotocol`] returns it. If the
-    /// client offers none of them, the connection opens without a subprotocol.
+    /// Selects the first subprotocol in `ours` that the client offers.
+    ///
+    /// [`WebSocket::subprotocol`] returns the result. If the client offers none of them, the connection opens without a
+    /// subprotocol.
     pub fn protocols(self, ours: impl IntoIterator<Item: AsRef<str>>) -> Self {
         let subprotocol =
             ours.into_iter().find_map(|name| self.offered.iter().find(|offered| *offered == name.as_ref()).cloned());
         Self { subprotocol, ..self }
     }
 
-    /// The subprotocols that the client offers. As in axum, they are sorted by name.
+    /// Returns the subprotocols that the client offers. As in axum, they are sorted by name.
     pub fn requested_protocols(&self) -> impl Iterator<Item = &HeaderValue> {
         self.offered.iter()
     }
 
-    /// Chooses a subprotocol. If the client has not offered it, the response is 500, because the client would have to
-    /// fail the connection (RFC 6455 §4.1).
+    /// Selects a subprotocol.
+    ///
+    /// If the client didn't offer it, the server returns 500, because the client would have to abort the connection
+    /// (RFC 6455 §4.1).
     pub fn set_selected_protocol(&mut self, protocol: HeaderValue) {
         self.subprotocol = Some(protocol);
     }
 
-    /// The subprotocol that [`protocols`](Self::protocols) or [`set_selected_protocol`](Self::set_selected_protocol)
-    /// has chosen.
+    /// Returns the subprotocol that [`protocols`](Self::protocols) or
+    /// [`set_selected_protocol`](Self::set_selected_protocol) has chosen.
     #[must_use]
     pub fn selected_protocol(&self) -> Option<&HeaderValue> {
         self.subprotocol.as_ref()
     }
 
-    /// Returns the response that your handler must return. Once the connection is open, `serve` runs as a task on the
-    /// connection's worker, whose thread it must not block.
+    /// Finishes the upgrade and calls `serve` with the open socket. Return the response from your handler.
     ///
-    /// This method checks the origin, and returns 403 if the options do not allow it. So the code before this call also
-    /// runs for the pages of other sites: act in the user's name only inside `serve`.
+    /// `serve` runs as a task on the connection's worker thread, so it must not block. If the connection doesn't open,
+    /// `serve` is dropped without being called.
     ///
-    /// At a connection limit, the server replaces the response with 429 or 503, after your layers have seen it. If the
-    /// connection does not open, `serve` is dropped without a call.
+    /// This method checks the origin and returns 403 if it isn't allowed. Any code before this call also runs for pages
+    /// on other sites, so act on the user's behalf only inside `serve`.
+    ///
+    /// If a connection limit is reached, the server replaces the response with 429 or 503 after your layers have seen
+    /// it.
     #[must_use = "the connection opens only if the handler returns this response"]
     pub fn on_upgrade<F, Fut>(self, serve: F) -> Response
     where
@@ -122,8 +144,9 @@ impl WebSocketUpgrade {
         self.accept(Accept::new(WebSocket::handler(serve)))
     }
 
-    /// As [`on_upgrade`](Self::on_upgrade), for a callback that was written for axum's `WebSocket`. It always gets whole
-    /// messages, checked text, Pings and Pongs, whatever the options say.
+    /// Like [`on_upgrade`](Self::on_upgrade), but for a callback written for axum's `WebSocket`.
+    ///
+    /// Regardless of the options, the callback receives whole messages, validated text, Pings and Pongs.
     #[cfg(feature = "axum-ws")]
     #[must_use = "the connection opens only if the handler returns this response"]
     pub fn on_upgrade_axum<F, Fut>(mut self, serve: F) -> Response
@@ -204,7 +227,7 @@ impl fmt::Debug for WebSocketUpgrade {
 }
 
 impl WebSocketUpgradeRejection {
-    /// The status of the response.
+    /// Returns the response status.
     #[must_use]
     pub fn status(&self) -> StatusCode {
         self.0.status()

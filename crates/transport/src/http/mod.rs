@@ -60,10 +60,12 @@ const MAX_IDLE_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// idle connections cannot keep new clients out.
 const CROWDED_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The service that [`Server::start`](crate::Server::start) uses for all requests that are not for a mount: an
-/// `axum::Router`, or any tower service with these types.
+/// A service that handles the HTTP requests that don't match a mount.
 ///
-/// A router that has no state yet does not implement this trait:
+/// Pass it to [`Server::start`](crate::Server::start). This trait is implemented for `axum::Router` and for any other
+/// tower service with matching types.
+///
+/// A router that is still missing its state does not implement this trait:
 ///
 /// ```compile_fail,E0277
 /// use axum::{Router, extract::State, routing::get};
@@ -132,13 +134,13 @@ pub(crate) fn log_end(result: hyper::Result<()>) {
     }
 }
 
-/// A service that responds with 404 to all requests, for servers that have only mounts.
+/// Creates a service that returns 404 for every request. Use it if your server has only WebSockets.
 #[must_use]
 pub fn not_found() -> NotFound {
     NotFound
 }
 
-/// A service that responds with 404 to all requests; see [`not_found`].
+/// A service that returns 404 for every request. Create it with [`not_found`].
 #[derive(Clone, Copy, Debug)]
 pub struct NotFound;
 

@@ -32,12 +32,13 @@ use crate::server::service_hold::ServiceHold;
 use crate::server::state::ServerState;
 use crate::worker::workers::Workers;
 
-/// A tower service that answers requests with the mounts of a [`Server`]. Use it with hyper or in a tower stack; with
-/// axum, use [`Server::attach`] instead. Requests may have any body type. Cloning is cheap, and all clones share the
-/// same workers.
+/// A tower service that serves the mounts of a [`Server`].
 ///
-/// The response for all other paths is 404. In a nested router, paths are relative to the router's prefix. The full
-/// path is in axum's `OriginalUri`, which is in the extensions of [`Request::head`](crate::mount::Request::head).
+/// Use it with hyper or in a tower stack. With axum, use [`Server::attach`] instead. The service accepts any request
+/// body type and returns 404 for all other paths. Cloning is cheap, and all clones share the same workers.
+///
+/// In a nested router, paths are relative to the router's prefix. To get the full path, read axum's `OriginalUri` from
+/// the extensions of [`Request::head`](crate::mount::Request::head).
 #[derive(Clone, Debug)]
 pub struct Mounted {
     pub(super) server: Arc<ServerState>,
@@ -50,18 +51,7 @@ pub struct Mounted {
 }
 
 impl Server {
-    /// Starts the workers without a listener, to use the mounts in a host server: your own axum, tower or hyper server
-    /// in this process. The options for listening and HTTP,
-    /// such as [`Config::listen`](crate::Config::listen), are ignored, because the host server does this. The limits
-    /// for connections, such as [`Config::max_connections`](crate::Config::max_connections), apply when a WebSocket
-    /// opens.
-    ///
-    /// To close the WebSockets gracefully when the host server shuts down, use [`Running::drain_at`] or
-    /// [`Running::drain_at_signal`].
-    ///
-    /// Without a drain, the workers end with your tokio runtime, which waits for the destructors of the callbacks. So a
-    /// test needs no clean-up. If the `Running`, a `Mounted`, one of its routers or a clone of their [`Workers`]
-    /// outlives the runtime, the workers serve until the last of these is dropped or the process exits.
+    /// Starts the workers without a listener, and returns a service for your own hyper, tower or axum server.
     ///
     /// ```
     /// # use wingbeat_transport::{Error, Server, SocketOptions, WebSocket};
@@ -74,8 +64,33 @@ impl Server {
     /// # }
     /// ```
     ///
+    /// Your server handles listening and HTTP, so options such as [`Config::listen`](crate::Config::listen) are
+    /// ignored. Connection limits such as [`Config::max_connections`](crate::Config::max_connections) apply when a
+    /// WebSocket opens.
+    ///
+    /// # When the workers stop
+    ///
+    /// To close WebSockets gracefully when your server shuts down, use [`Running::drain_at`] or
+    /// [`Running::drain_at_signal`].
+    ///
+    /// Each worker has its own tokio runtime, which owns the network sockets and tasks created in callbacks. These
+    /// runtimes shut down when your runtime does, even if a drain finished earlier. They stop before that only if you
+    /// call [`Running::drain`] or [`Running::shutdown`], or if the process receives a second signal. Your runtime waits
+    /// for the callbacks' destructors, so tests need no cleanup.
+    ///
+    /// The workers keep serving after your runtime shuts down if you still hold any of these handles, until you drop
+    /// the last one or the process exits:
+    ///
+    /// - the [`Running`]
+    /// - a [`Mounted`], or a router created from it or returned by `attach`
+    /// - a clone of [`Workers`]
+    /// - a handle from `Endpoint::handle`, including its clones and any subscriptions created from it
+    ///
+    /// Once all handles have been dropped and all clients have disconnected, the workers drain automatically. Binding a
+    /// value to `_` drops it immediately.
+    ///
     /// # Errors
-    /// A path cannot be mounted, or a worker cannot be started.
+    /// Returns an error if a path can't be mounted or a worker can't be started.
     pub fn into_service(self) -> Result<(Mounted, Running), Error> {
         let paths = self.paths();
         let (mut running, stopped) = self.start_workers(Vec::new(), |_, _, _| {
@@ -94,38 +109,40 @@ impl Server {
 }
 
 impl Mounted {
-    /// The same service for the requests of one connection, with the address of its client. With axum, you can use
-    /// `into_make_service_with_connect_info::<SocketAddr>()` instead.
+    /// Sets the client's address for the requests on one connection.
+    ///
+    /// With axum, you can use `into_make_service_with_connect_info::<SocketAddr>()` instead.
     #[must_use]
     pub fn with_peer_addr(mut self, peer_addr: SocketAddr) -> Self {
         self.source.peer_addr = Some(peer_addr);
         self
     }
 
-    /// The same service for requests that came over `https`.
-    /// [`CheckOrigin::SameOrigin`](crate::options::CheckOrigin::SameOrigin) needs this. Requests over HTTP/2 contain the scheme
-    /// themselves.
+    /// Marks this service's requests as having arrived over HTTPS.
+    ///
+    /// [`CheckOrigin::SameOrigin`](crate::options::CheckOrigin::SameOrigin) needs this for HTTP/1.1. HTTP/2 requests
+    /// include their scheme.
     #[must_use]
     pub fn with_https(mut self) -> Self {
         self.source.scheme = Scheme::HTTPS;
         self
     }
 
-    /// The workers that run the connections.
+    /// Returns the workers that run the connections.
     #[must_use]
     pub fn workers(&self) -> &Workers {
         &self.workers
     }
 
-    /// The paths of all mounts, as they were given, to register them with a router.
+    /// Returns the paths of all mounts, as they were given, to register them with a router.
     pub fn paths(&self) -> impl Iterator<Item = &str> {
         self.paths.iter().map(String::as_str)
     }
 
-    /// An axum router with one route for each mount. You can merge it into another router, or nest it there, whatever
-    /// the state type of the other router is.
+    /// Returns an axum router with one route for each mount.
     ///
-    /// The router's layers see the request and its response, but no WebSocket messages.
+    /// You can merge or nest it into a router with any state type. Layers see the request and its response, but not
+    /// WebSocket messages.
     #[cfg(feature = "axum")]
     pub fn router<S: Clone + Send + Sync + 'static>(&self) -> axum::Router<S> {
         let mut router = axum::Router::new();

@@ -23,7 +23,7 @@ const HANDSHAKE_HEADERS: [HeaderName; 7] = [
     header::SEC_WEBSOCKET_PROTOCOL,
 ];
 
-/// Accepts a request. If you need only a handler, return the handler itself instead.
+/// Accepts a request with a handler and, optionally, a subprotocol, response headers or options.
 ///
 /// ```
 /// use wingbeat_transport::mount::{Accept, Request, StatusCode, refuse};
@@ -49,6 +49,8 @@ const HANDSHAKE_HEADERS: [HeaderName; 7] = [
 ///     Ok(Accept::new(Chat { group }).with_subprotocol(subprotocol))
 /// }
 /// ```
+///
+/// If you need only a handler, you can return the handler itself instead.
 pub struct Accept {
     pub(crate) handler: Box<dyn Handler>,
     pub(crate) subprotocol: Option<String>,
@@ -63,16 +65,19 @@ impl Accept {
         Self { handler: Box::new(handler), subprotocol: None, headers: HeaderMap::new(), options: None }
     }
 
-    /// Sets the subprotocol. The client must have offered it, otherwise the server responds with 500. `None` accepts
-    /// without a subprotocol, which some clients refuse. See
+    /// Sets the subprotocol, which you can pick with
     /// [`Request::choose_subprotocol`](crate::mount::Request::choose_subprotocol).
+    ///
+    /// If the client didn't offer it, the server returns 500. `None` accepts the connection without a subprotocol,
+    /// which some clients reject.
     #[must_use]
     pub fn with_subprotocol(self, subprotocol: Option<&str>) -> Self {
         Self { subprotocol: subprotocol.map(str::to_owned), ..self }
     }
 
-    /// Adds a header field to the response, for example a cookie. Fields that the handshake sets are ignored, with a
-    /// warning in the log.
+    /// Adds a header, such as a cookie, to the response.
+    ///
+    /// If the handshake itself sets this header, the server ignores yours and logs a warning.
     #[must_use]
     pub fn with_header(mut self, name: HeaderName, value: HeaderValue) -> Self {
         if HANDSHAKE_HEADERS.contains(&name) {
@@ -83,8 +88,9 @@ impl Accept {
         self
     }
 
-    /// Sets the options of this connection, instead of the mount's. The origin was already checked with the mount's
-    /// options.
+    /// Overrides the mount's options for this connection.
+    ///
+    /// The origin has already been checked against the mount's options at this point.
     #[must_use]
     pub fn with_options(self, options: Arc<SocketOptions>) -> Self {
         Self { options: Some(options), ..self }

@@ -15,7 +15,7 @@ use crate::options::SocketOptions;
 use crate::stream::{PolledIo, PolledStream, Stream};
 use crate::worker::workers::Workers;
 
-/// The connection was not opened, and its handler was not called.
+/// The error returned when a connection can't be opened. Its handler hasn't been called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpenError {
@@ -27,14 +27,15 @@ pub enum OpenError {
     /// its [connection limit](crate::Config::with_max_connections_per_address).
     #[error("too many connections from this address")]
     TooMany,
-    /// The worker has ended.
+    /// The worker has stopped.
     #[error("the worker has ended")]
     Closed,
 }
 
 impl Upgrade {
-    /// A connection that is open from the start, without a subprotocol or extensions. Pass it to [`Workers::open`]. The
-    /// caller must check before whether the client may open it.
+    /// Creates a connection that starts out open, with no subprotocol or extensions.
+    ///
+    /// Pass it to [`Workers::open`]. You're responsible for checking that the client is allowed to connect.
     #[must_use]
     pub fn without_handshake(handler: Box<dyn Handler>, options: Arc<SocketOptions>) -> Self {
         let response = http::Response::new(());
@@ -43,10 +44,7 @@ impl Upgrade {
 }
 
 impl Workers {
-    /// Opens a connection in `worker` over `stream`. At the other end there must be a WebSocket client that sends
-    /// frames from the first byte on (RFC 6455). The connection counts like any other, with the same limits and
-    /// timeouts. Only the worker reads and writes the stream. Input stays in the stream until the worker is ready for
-    /// it.
+    /// Opens a connection over `stream` on the given worker.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -65,8 +63,12 @@ impl Workers {
     /// }
     /// ```
     ///
+    /// The other end must be a WebSocket client that sends frames right away, without a handshake. The usual limits and
+    /// timeouts apply. Only the worker reads from and writes to the stream, and input stays in the stream until the
+    /// worker is ready for it.
+    ///
     /// # Errors
-    /// A connection limit is reached, or the worker has ended.
+    /// Returns an error if a connection limit is reached or the worker has stopped.
     pub fn open(
         &self,
         worker: WorkerId,

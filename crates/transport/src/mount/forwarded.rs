@@ -13,8 +13,10 @@ use http::{HeaderMap, HeaderName, HeaderValue, Uri};
 
 use super::network::{Network, any_contains};
 
-/// Which fields the proxies write. The server ignores the other kind, because a proxy that does not know those fields
-/// passes on whatever the client sends.
+/// The headers in which your proxies report the client's address.
+///
+/// The server ignores the other kind, because a proxy that doesn't know those headers passes on whatever the client
+/// sends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ForwardedFields {

@@ -7,12 +7,11 @@ use wingbeat_websocket::handshake::{ConnectError, ConnectRequest, Extension, Han
 
 use crate::mount::refusal::refuse;
 
-/// A request that may be accepted as a WebSocket: an upgrade of HTTP/1.1 (RFC 6455 §4.2) or an extended CONNECT of
-/// HTTP/2 (RFC 8441).
+/// A valid request to open a WebSocket: an HTTP/1.1 upgrade (RFC 6455 §4.2) or an HTTP/2 extended CONNECT (RFC 8441).
 #[derive(Clone)]
 pub struct Handshake(ParsedHandshake);
 
-/// Shows no subprotocols, because browsers send tokens as subprotocols.
+/// Omits subprotocols, because browsers use them to send tokens.
 impl std::fmt::Debug for Handshake {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Handshake")
@@ -28,11 +27,12 @@ enum ParsedHandshake {
 }
 
 impl Handshake {
-    /// Checks that a request is a valid opening handshake. The caller must check the origin, see
-    /// [`CheckOrigin`](crate::options::CheckOrigin).
+    /// Checks that a request is a valid opening handshake.
+    ///
+    /// This doesn't check the origin. Do that yourself with [`CheckOrigin`](crate::options::CheckOrigin).
     ///
     /// # Errors
-    /// The request is not a valid opening handshake. [`OpeningError::response`] is the response to send.
+    /// Returns an error if the handshake is invalid. Send [`OpeningError::response`] to the client.
     pub fn parse(head: &Parts) -> Result<Self, OpeningError> {
         match protocol(head) {
             Some(protocol) => Ok(Self(ParsedHandshake::Connect(ConnectRequest::parse(head, protocol)?))),
@@ -40,7 +40,7 @@ impl Handshake {
         }
     }
 
-    /// The subprotocols that the client offers, in its order of preference (RFC 6455 §4.1, item 10).
+    /// Returns the subprotocols that the client offers, in its order of preference (RFC 6455 §4.1, item 10).
     #[must_use]
     pub fn subprotocols(&self) -> Vec<&str> {
         match &self.0 {
@@ -49,7 +49,7 @@ impl Handshake {
         }
     }
 
-    /// The extensions that the client offers, in its order of preference (RFC 6455 §9.1).
+    /// Returns the extensions that the client offers, in its order of preference (RFC 6455 §9.1).
     #[must_use]
     pub fn extension_offers(&self) -> Vec<Extension<'_>> {
         match &self.0 {
@@ -88,21 +88,21 @@ pub(crate) fn protocol(head: &Parts) -> Option<&str> {
     head.extensions.get::<hyper::ext::Protocol>().map(hyper::ext::Protocol::as_str)
 }
 
-/// The request is not a valid opening handshake, or the server chose a subprotocol or an extension that the client did
-/// not offer.
+/// The error returned when a handshake is invalid, or when the server selects a subprotocol or extension that the
+/// client didn't offer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpeningError {
-    /// The error of an upgrade over HTTP/1.1.
+    /// An HTTP/1.1 upgrade failed.
     #[error(transparent)]
     Upgrade(#[from] HandshakeError),
-    /// The error of an extended CONNECT over HTTP/2.
+    /// An HTTP/2 extended CONNECT failed.
     #[error(transparent)]
     Connect(#[from] ConnectError),
 }
 
 impl OpeningError {
-    /// The complete response to the client, with its status and header fields.
+    /// Returns the complete response to the client, with its status and headers.
     #[must_use]
     pub fn response(&self) -> http::Response<Bytes> {
         let response = match self {

@@ -1,9 +1,9 @@
-//! Requests, and the mounts that accept or refuse them.
+//! Requests, and the mounts that accept or reject them.
 //!
-//! A mount answers the requests for one path. Most applications let [`Server::handler`](crate::Server::handler) create
-//! it. They only read the [`Request`], and then [`Accept`] or [`refuse`] it.
+//! A *mount* handles the requests for one path. Most applications let [`Server::handler`](crate::Server::handler)
+//! create the mount. They only read the [`Request`] and then [`Accept`] it or reject it with [`refuse`].
 //!
-//! To check the [`Handshake`] yourself, implement [`Mount`].
+//! To validate the [`Handshake`] yourself, implement [`Mount`].
 
 pub(crate) mod accept;
 mod counted_body;
@@ -44,7 +44,7 @@ pub use crate::mount::refusal::refuse;
 pub use http::StatusCode;
 pub use wingbeat_websocket::handshake::Extension;
 
-/// Answers the requests for one path. The server calls it when a request head has arrived.
+/// Handles the requests for one path. The server calls it as soon as a request's headers have arrived.
 ///
 /// ```
 /// # use std::sync::Arc;
@@ -81,28 +81,29 @@ pub use wingbeat_websocket::handshake::Extension;
     note = "raw handlers are mounted with `Server::handler`, loops with `Server::socket`"
 )]
 pub trait Mount: Send + Sync + 'static {
-    /// Answers a request, of any method, with or without an upgrade. This runs on the thread of a worker and must not
-    /// block it. For work that takes time, return [`Answer::Later`].
+    /// Responds to a request with any method, whether or not it asks for an upgrade.
+    ///
+    /// This method runs on a worker thread and must not block. For slow work, return [`Answer::Later`].
     fn handle_request(&self, request: Request) -> Answer;
 }
 
-/// Names and values of a path's variables, in order.
+/// The names and values of a path's parameters, in order.
 pub type PathParams = Vec<(String, String)>;
 
-/// A request's head, and where it came from.
+/// An incoming request's URL and headers, and where it came from.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Request {
-    /// Method, target, version and header fields.
+    /// The request's method, target, version and headers.
     pub head: Parts,
     /// The client's address, from a trusted proxy or from the TCP connection. `None` if it is not known, for example on
     /// a Unix socket.
     pub peer_addr: Option<SocketAddr>,
     /// `https` if the request came over TLS, to this server or to a trusted proxy; otherwise `http`.
     pub scheme: http::uri::Scheme,
-    /// The variables of the mount's path, with their values.
+    /// The parameters in the mount's path, with their values.
     pub path_params: PathParams,
-    /// The workers of the server.
+    /// The server's workers.
     pub workers: Workers,
     /// The address whose connection limit applies, if the request opens a connection.
     pub(crate) counted_for: Option<IpAddr>,
@@ -111,7 +112,7 @@ pub struct Request {
 }
 
 impl Request {
-    /// The value of `:protocol`, if this is an extended CONNECT of HTTP/2 (RFC 8441 §4).
+    /// Returns the value of `:protocol`, if this is an extended CONNECT of HTTP/2 (RFC 8441 §4).
     #[must_use]
     pub fn protocol(&self) -> Option<&str> {
         crate::mount::handshake::protocol(&self.head)
@@ -133,14 +134,14 @@ impl fmt::Debug for Request {
     }
 }
 
-/// What a [`Mount`] answers.
+/// A [`Mount`]'s response to a request.
 pub enum Answer {
     /// Opens a WebSocket. The response is 101, or 200 over HTTP/2.
     Upgrade(Upgrade),
-    /// Sends this response, and opens no WebSocket. The connection may be closed after it.
+    /// Sends this response instead of opening a WebSocket. The connection may be closed afterward.
     Respond(http::Response<Bytes>),
-    /// Waits for the answer in a task. If it takes longer than
-    /// the [handshake timeout](crate::Config::with_handshake_timeout), the server responds with 503.
+    /// Awaits the answer in a task. If that takes longer than the [handshake
+    /// timeout](crate::Config::with_handshake_timeout), the server returns 503.
     Later(Pin<Box<dyn Future<Output = Answer> + Send>>),
 }
 
@@ -171,10 +172,10 @@ pub struct Upgrade {
 }
 
 impl Upgrade {
-    /// Accepts `request` with this subprotocol, if there is one, and with the offered extensions that `options` allow.
+    /// Accepts `request` with the given subprotocol, if any, and with the offered extensions that `options` allows.
     ///
     /// # Errors
-    /// The client did not offer `subprotocol`.
+    /// Returns an error if the client didn't offer `subprotocol`.
     pub fn accept(
         request: impl Into<Handshake>,
         subprotocol: Option<&str>,

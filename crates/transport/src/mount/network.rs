@@ -22,14 +22,14 @@ const MAPPED_PREFIX_BITS: u8 = 96;
 pub struct Network(IpNet);
 
 impl Network {
-    /// The loopback addresses: `127.0.0.0/8` and `::1`.
+    /// Returns the loopback addresses: `127.0.0.0/8` and `::1`.
     #[must_use]
     pub fn loopback() -> [Self; 2] {
         [Self(IpNet::new_assert(Ipv4Addr::LOCALHOST.into(), 8).trunc()), IpAddr::V6(Ipv6Addr::LOCALHOST).into()]
     }
 
-    /// Whether the network contains `address`. An IPv4-mapped IPv6 address (`::ffff:10.0.0.1`) counts as the IPv4
-    /// address.
+    /// Returns whether the network contains `address`. An IPv4-mapped IPv6 address (`::ffff:10.0.0.1`) counts as the
+    /// IPv4 address.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
         self.0.contains(&address.to_canonical())
@@ -71,7 +71,7 @@ impl fmt::Display for Network {
     }
 }
 
-/// The text is not a network.
+/// The error returned when a [`Network`] can't be parsed.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a network such as \"10.0.0.0/8\", \"fd00::/8\" or \"127.0.0.1\"")]
 pub struct NetworkError(String);

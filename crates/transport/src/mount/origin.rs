@@ -8,9 +8,10 @@ use crate::mount::Request;
 use crate::options::origin::{CheckOrigin, OriginPattern};
 
 impl CheckOrigin {
-    /// Whether the origin of the request may open a connection. A request without an `Origin` field is allowed. One
-    /// with two such fields is refused, except by [`CheckOrigin::Any`]. When a request is refused, the log shows the
-    /// host that the origin was compared with.
+    /// Returns whether the request's origin is allowed to open a connection.
+    ///
+    /// A request without an `Origin` header is allowed. A request with two is rejected, except by [`CheckOrigin::Any`].
+    /// When a request is rejected, the log shows the host that its origin was compared with.
     #[must_use]
     pub fn allows(&self, request: &Request) -> bool {
         let headers = &request.head.headers;

@@ -15,7 +15,7 @@ pub(crate) const TOO_MANY: &str = "too many connections from this address";
 /// The response body for a client that arrives after the server has stopped.
 pub(crate) const GOING_DOWN: &str = "the server is going down";
 
-/// An HTTP response that refuses a request, with `why` as its body.
+/// Creates an HTTP response that rejects a request, with `why` as its body.
 #[must_use]
 pub fn refuse(status: StatusCode, why: &str) -> http::Response<Bytes> {
     let mut response = http::Response::new(Bytes::copy_from_slice(why.as_bytes()));

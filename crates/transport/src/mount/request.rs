@@ -26,50 +26,53 @@ pub(crate) struct RequestSource {
 }
 
 impl Request {
-    /// The first value of a header field, if it is text in UTF-8.
+    /// Returns the first value of a header, or `None` if it's missing or isn't valid UTF-8.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
         str::from_utf8(self.head.headers.get(name)?.as_bytes()).ok()
     }
 
-    /// The host that the client requested, with its port if there is one. The origin is compared with it.
+    /// Returns the host that the client requested, including its port, if any. The origin is compared with this host.
     ///
-    /// The host comes from the request target if there is one in it, as over HTTP/2 (RFC 9113 §8.3.1) and in absolute
-    /// form (RFC 9112 §3.2.2). Otherwise it comes from the `Host` field.
+    /// If the request target includes a host, as it does over HTTP/2 (RFC 9113 §8.3.1) and in absolute form (RFC 9112
+    /// §3.2.2), that host is used. Otherwise, it comes from the `Host` header.
     #[must_use]
     pub fn host(&self) -> Option<&str> {
         let authority = self.head.uri.authority().map(http::uri::Authority::as_str);
         authority.or_else(|| self.header(http::header::HOST.as_str()))
     }
 
-    /// The query after the `?`, not decoded.
+    /// Returns the query string after the `?`, without percent-decoding it.
     #[must_use]
     pub fn query(&self) -> Option<&str> {
         self.head.uri.query()
     }
 
-    /// The value of a variable of the mount's path, not decoded.
+    /// Returns the value of a path parameter, without percent-decoding it.
     #[must_use]
     pub fn path_param(&self, name: &str) -> Option<&str> {
         self.path_params.iter().find(|(given, _)| given == name).map(|(_, value)| value.as_str())
     }
 
-    /// The subprotocols that the client offers, in its order of preference (RFC 6455 §4.1, item 10).
+    /// Returns the subprotocols that the client offers, in its order of preference (RFC 6455 §4.1, item 10).
     pub fn subprotocols(&self) -> impl Iterator<Item = &str> {
         offered_subprotocols(&self.head.headers)
     }
 
-    /// The first of `ours` that the client offers, so the server's order of preference decides. If the result is
-    /// `None`, accept the request without a subprotocol, or refuse it.
+    /// Returns the first subprotocol in `ours` that the client offers.
     ///
-    /// Names are case-sensitive (RFC 6455 §4.2.2, item 5.5).
+    /// The server's order of preference therefore wins. If the result is `None`, either accept the request without a
+    /// subprotocol or reject it. Names are case-sensitive (RFC 6455 §4.2.2, item 5.5).
     #[must_use]
     pub fn choose_subprotocol<'o>(&self, ours: &[&'o str]) -> Option<&'o str> {
         ours.iter().copied().find(|ours| self.subprotocols().any(|offered| offered == *ours))
     }
 
-    /// The extensions that the client offers, in its order of preference (RFC 6455 §9.1). The server handles
-    /// permessage-deflate itself, see [`SocketOptions::with_deflate`](crate::SocketOptions::with_deflate).
+    /// Returns the WebSocket extensions that the client offers, in its order of preference (RFC 6455 §9.1).
+    ///
+    /// The server negotiates permessage-deflate itself if you set
+    /// [`SocketOptions::with_deflate`](crate::SocketOptions::with_deflate). For values that a middleware layer has
+    /// stored in the request, use `head.extensions` instead.
     pub fn extensions(&self) -> impl Iterator<Item = Extension<'_>> {
         offered_extensions(&self.head.headers)
     }

@@ -1,7 +1,7 @@
-//! Ways to see what a server does.
+//! Tools for watching what a server does.
 //!
-//! An [`Observer`] gets every handshake, frame and close. [`Stats`] has the totals. [`Redaction`] decides which secrets
-//! are masked for observers and in the log.
+//! An [`Observer`] sees every handshake, frame and close, and [`Stats`] has the totals. [`Redaction`] controls which
+//! secrets are masked in logs and for observers.
 
 pub(crate) mod limits;
 #[cfg(feature = "metrics")]
@@ -24,43 +24,47 @@ pub use crate::observer::redaction::Redaction;
 pub use crate::observer::stats::Stats;
 pub use wingbeat_websocket::Direction;
 
-/// Gets everything that happens on all connections of a server, see
-/// [`Server::with_observer`](crate::Server::with_observer).
+/// Receives the events of all connections on a server.
 ///
-/// The callbacks run on the threads of the workers, so they must not block. Copy all data that you want to keep. If a
-/// callback panics, the observer gets no more events from that worker. The events of one connection come in the order
-/// in which they happened on the wire. A received frame is reported when it is complete, before its handler gets it. A
-/// sent frame is reported when the socket has accepted all of it. Frames that were queued, and then dropped or lost
-/// with their connection, are not reported.
+/// Register it with [`Server::with_observer`](crate::Server::with_observer). For channel joins and pushes, use
+/// `wingbeat::channels::Observer` instead.
 ///
-/// Secrets in the heads of requests and responses are masked, see [`Redaction`]. Payloads are not.
+/// The callbacks run on worker threads, so they must not block. Copy any data that you want to keep. If a callback
+/// panics, the observer receives no more events from that worker. The server copies every frame for an observer, so
+/// remove it before you run benchmarks.
 ///
-/// The server copies each frame for an observer, so leave it out of benchmarks.
+/// Secrets in URLs and headers are [masked](Redaction), but payloads aren't.
 ///
-/// For the joins and pushes of channels, there is another trait, `wingbeat::channels::Observer`.
+/// # Order of events
+///
+/// A connection's events arrive in the order they happened on the wire. An incoming frame is reported once it's
+/// complete, before the handler receives it. An outgoing frame is reported once the TCP socket has accepted all of it.
+/// Frames that were queued but then dropped, or lost when the connection ended, aren't reported.
 #[allow(unused_variables)]
 pub trait Observer: Send + Sync + 'static {
-    /// A connection has opened: the response was 101, or 200 over HTTP/2. `exchange` has the id of the connection.
+    /// Called when a connection opens, with a 101 response or a 200 over HTTP/2. `exchange` includes the connection's
+    /// ID.
     fn handle_open(&self, exchange: &Exchange<'_>) {}
 
-    /// A request for a mount was refused, or could not be read.
+    /// Called when a request for a mount is rejected or can't be read.
     fn handle_refusal(&self, exchange: &Exchange<'_>) {}
 
-    /// A frame was received or sent.
+    /// Called for each frame that is received or sent.
     fn handle_frame(&self, connection: ConnectionId, frame: &Frame<'_>) {}
 
-    /// The peer has violated the protocol or a limit, usually with the received frame that was reported last.
+    /// Called when the peer violates the protocol or exceeds a limit. The cause is usually the last incoming frame
+    /// reported.
     fn handle_violation(&self, connection: ConnectionId, error: &ProtocolError) {}
 
-    /// Messages were dropped or refused, because the output queue of the connection is full. `messages` is their
-    /// number.
+    /// Called when messages are dropped or rejected because the connection's output queue is full. `messages` says how
+    /// many.
     fn handle_drop(&self, connection: ConnectionId, messages: u64) {}
 
-    /// The connection has ended, and its handler gets `handle_close` next. The last frames may still be sent after this
-    /// event.
+    /// Called when a connection closes, just before its handler's `handle_close`. The last frames may still be sent
+    /// after this event.
     fn handle_close(&self, connection: ConnectionId, closed: &Closed) {}
 
-    /// The socket is closed. This is the last event of the connection.
+    /// Called when the TCP socket is closed. This is the connection's last event.
     fn handle_end(&self, connection: ConnectionId) {}
 }
 
@@ -68,28 +72,28 @@ pub trait Observer: Send + Sync + 'static {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Exchange<'a> {
-    /// The id of the connection. `None` if hyper has read the request and it was refused.
+    /// The connection's ID, or `None` if hyper read the request and it was rejected.
     pub connection: Option<ConnectionId>,
     /// When the server responded.
     pub at: Instant,
-    /// The request; `None` if it could not be read.
+    /// The request, or `None` if it could not be read.
     pub request: Option<&'a RequestHead>,
     /// The status of the response.
     pub status: StatusCode,
-    /// The header fields of the response, with their secrets masked.
+    /// The headers of the response, with their secrets masked.
     pub headers: &'a HeaderMap,
     /// The body of the response. It is empty if the connection has opened.
     pub body: &'a [u8],
 }
 
 impl Exchange<'_> {
-    /// The subprotocol that was agreed on.
+    /// Returns the negotiated subprotocol.
     #[must_use]
     pub fn subprotocol(&self) -> Option<&str> {
         self.headers.get(header::SEC_WEBSOCKET_PROTOCOL)?.to_str().ok()
     }
 
-    /// The extensions that were agreed on, with their parameters.
+    /// Returns the negotiated extensions, with their parameters.
     #[must_use]
     pub fn extensions(&self) -> Option<&str> {
         self.headers.get(header::SEC_WEBSOCKET_EXTENSIONS)?.to_str().ok()
@@ -108,21 +112,21 @@ pub struct RequestHead {
     pub method: Method,
     /// Path and query.
     pub target: String,
-    /// The version of HTTP.
+    /// The HTTP version.
     pub version: Version,
-    /// The header fields.
+    /// The headers.
     pub headers: HeaderMap,
 }
 
 impl RequestHead {
-    /// The value of the `User-Agent` field.
+    /// Returns the value of the `User-Agent` header.
     #[must_use]
     pub fn user_agent(&self) -> Option<&str> {
         self.headers.get(header::USER_AGENT)?.to_str().ok()
     }
 }
 
-/// A frame as it is on the wire (RFC 6455 §5.2), whether it is valid or not.
+/// A frame as it appears on the wire (RFC 6455 §5.2), which may be invalid.
 ///
 /// To get complete and decompressed messages, [encode](Self::encode) the frames and pass them to a
 /// [`websocket::Connection`](wingbeat_websocket::Connection), one for each direction.
@@ -157,20 +161,21 @@ impl<'a> Frame<'a> {
         Self { direction, at, fin, reserved, opcode, mask, payload_bytes, header_bytes, payload }
     }
 
-    /// The opcode, if RFC 6455 defines it.
+    /// Returns the opcode, if RFC 6455 defines it.
     #[must_use]
     pub fn known_opcode(&self) -> Option<Opcode> {
         Opcode::from_bits(self.opcode)
     }
 
-    /// Whether the frame begins a compressed message (RFC 7692 §6). This is valid only if compression was agreed on.
+    /// Returns whether the frame starts a compressed message (RFC 7692 §6). The result is meaningful only if
+    /// compression was negotiated.
     #[must_use]
     pub fn is_compressed(&self) -> bool {
         const RSV1: u8 = 4;
         self.reserved & RSV1 != 0
     }
 
-    /// The size of the frame on the wire, including its header.
+    /// Returns the size of the frame on the wire, including its header.
     #[must_use]
     pub fn wire_bytes(&self) -> u64 {
         self.payload_bytes.saturating_add(self.header_bytes as u64)

@@ -34,14 +34,18 @@ const SUBPROTOCOLS: &[&str] = &[
 /// shorter subprotocols too, but the inspector needs the agreed one to decode and replay a recording.
 const LONG_BYTES: usize = 32;
 
-/// What is masked in the heads of requests and responses, before they are logged or passed to an
+/// Controls which parts of URLs and headers are masked before they're logged or passed to an
 /// [`Observer`](crate::observer::Observer).
 ///
-/// `Default` masks the values of `Authorization`, `Cookie` and `Set-Cookie`. It also masks the values of all header
-/// fields, query variables and path variables with names such as `token`, `secret`, `password`, `key` or `session`. In
-/// `Sec-WebSocket-Protocol`, where browsers have to send their tokens, it masks everything except well-known
-/// subprotocols and the one that was agreed on. It masks a query variable of any name if it has a URL with a password.
-/// The payloads of frames are not masked, and are never logged.
+/// By default, the server masks:
+///
+/// - the values of `Authorization`, `Cookie` and `Set-Cookie`
+/// - headers, query parameters and path parameters with names such as `token`, `secret`, `password`, `key` or `session`
+/// - any query parameter whose value is a URL with a password
+/// - everything in `Sec-WebSocket-Protocol` except well-known subprotocols and the negotiated one, because browsers
+///   have to send their tokens in this header
+///
+/// Frame payloads aren't masked, but they're never logged.
 #[derive(Clone, Debug, Default)]
 pub struct Redaction {
     pub(crate) names: Vec<String>,
@@ -49,22 +53,21 @@ pub struct Redaction {
 }
 
 impl Redaction {
-    /// Also masks the values of header fields, query variables and path variables with this name, in upper or lower
-    /// case.
+    /// Also masks the values of headers, query parameters and path parameters with this name, ignoring case.
     #[must_use]
     pub fn with_secret(mut self, name: &str) -> Self {
         self.names.push(name.to_ascii_lowercase());
         self
     }
 
-    /// Does not mask the subprotocol `name` when a client offers it.
+    /// Leaves the `name` subprotocol unmasked when a client offers it.
     #[must_use]
     pub fn with_subprotocol(mut self, name: &str) -> Self {
         self.subprotocols.push(name.to_owned());
         self
     }
 
-    /// The path and query of `uri`, with the values of secret variables masked.
+    /// Returns the path and query of `uri`, with the values of secret parameters masked.
     #[must_use]
     pub fn target(&self, uri: &Uri, path_params: &[(String, String)]) -> String {
         let mut target = self.path(uri.path(), path_params);
@@ -100,7 +103,7 @@ impl Redaction {
         }
     }
 
-    /// The headers, with secret values masked. `agreed` is the subprotocol that may be shown, if there is one.
+    /// Returns the headers, with secret values masked. `agreed` is the subprotocol that may be shown, if any.
     #[must_use]
     pub fn headers(&self, headers: &HeaderMap, agreed: Option<&HeaderValue>) -> HeaderMap {
         let mut shown = HeaderMap::with_capacity(headers.len());
@@ -156,7 +159,7 @@ impl Redaction {
         HeaderValue::from_str(&shown).ok()
     }
 
-    /// Whether values with this name are secrets.
+    /// Returns whether values with this name are secrets.
     #[must_use]
     pub fn is_secret(&self, name: &str) -> bool {
         is_secret_name(name) || self.is_added_secret(name)

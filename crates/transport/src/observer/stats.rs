@@ -10,45 +10,49 @@ use wingbeat_websocket::CloseCode;
 
 use crate::closed::{Cause, Closed};
 
-/// Statistics of a server since it started, for all workers together. They are at most 100 ms old.
+/// A server's statistics since it started, summed over all workers. The values are at most 100 ms old.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stats {
-    /// WebSocket connections that are open now.
+    /// The number of open WebSocket connections.
     pub connections: u64,
-    /// WebSocket connections that were opened.
+    /// The total number of WebSocket connections opened.
     pub connections_opened: u64,
-    /// Connections that hyper serves now, because they did not request a WebSocket mount.
+    /// The number of open HTTP connections, which hyper serves because they didn't request a WebSocket mount.
     pub http_connections: u64,
-    /// Connections that were passed to hyper.
+    /// The total number of connections passed to hyper.
     pub http_connections_opened: u64,
-    /// Connections that the listeners have accepted, including those in [`turned_away`](Self::turned_away).
+    /// The total number of connections that the listeners accepted, including those in
+    /// [`turned_away`](Self::turned_away).
     pub accepted: u64,
-    /// Accepted connections that were closed at once, because the server or the client's address had too many.
+    /// The number of connections that were closed immediately because the server or the client's address had too many.
     pub turned_away: u64,
-    /// Requests for mounts, and requests that could not be read, by the status of the response.
+    /// The number of requests for mounts, including unreadable requests, by response status.
     pub handshakes: BTreeMap<u16, u64>,
-    /// Connections whose TLS handshake failed.
+    /// The number of connections whose TLS handshake failed.
     pub tls_failures: u64,
-    /// Complete messages that were received.
+    /// The number of complete messages received.
     pub messages_received: u64,
-    /// Messages that sockets have accepted completely.
+    /// The number of messages written to sockets in full.
     pub messages_sent: u64,
-    /// Bytes received on WebSockets and in their handshakes, without the overhead of TLS.
+    /// The number of bytes received on WebSockets, including handshakes but excluding TLS overhead.
     pub bytes_received: u64,
-    /// Bytes sent on WebSockets and in their handshakes, without the overhead of TLS.
+    /// The number of bytes sent on WebSockets, including handshakes but excluding TLS overhead.
     pub bytes_sent: u64,
-    /// Messages dropped because their peer does not read; see [`WhenFull`](crate::options::WhenFull).
+    /// The number of messages [dropped](crate::options::WhenFull) because a client wasn't reading.
     pub messages_dropped: u64,
-    /// How connections ended, by cause and close code, see [`Closed`](crate::Closed). Codes from 3000 to 3999 are
-    /// counted together as 3000, codes from 4000 to 4999 as 4000, and undefined codes as 0.
+    /// The number of [closed](crate::Closed) connections, by cause and close code.
+    ///
+    /// Codes from 3000 to 3999 are counted as 3000, codes from 4000 to 4999 as 4000, and undefined codes as 0.
     pub closes: BTreeMap<(&'static str, u16), u64>,
-    /// Turns that took longer than 100 ms, by the callback that blocked the worker. The server checks every 20 ms which
-    /// callback runs, and counts the turn for the callback that it has seen at the most checks in a row.
+    /// The number of turns that took longer than 100 ms, by the callback that blocked the worker.
+    ///
+    /// The server samples the running callback every 20 ms, and attributes the turn to the callback seen in the most
+    /// consecutive samples.
     pub slow_turns: BTreeMap<String, u64>,
-    /// Commands that wait in the workers' inboxes now.
+    /// The number of commands waiting in the workers' inboxes.
     pub inbox_commands: u64,
-    /// Bytes that are queued for peers that do not read, counted once a second.
+    /// The number of bytes queued for slow clients, measured once per second.
     pub output_bytes: u64,
 }
 

@@ -6,7 +6,10 @@ use wingbeat_websocket::CloseCode;
 
 use crate::id::WorkerId;
 
-/// How a server closes its connections when it drains, see [`Running::drain`](crate::Running::drain).
+/// Options for a graceful shutdown: the close code, the pace and the timeout.
+///
+/// Pass them to [`Running::drain`](crate::Running::drain) or
+/// [`Running::drain_at_signal`](crate::Running::drain_at_signal).
 #[derive(Clone, Debug)]
 pub struct Drain {
     pub(crate) code: CloseCode,
@@ -29,7 +32,7 @@ impl Default for Drain {
 }
 
 impl Drain {
-    /// How long the whole drain may take.
+    /// Returns the [timeout](Self::with_within) for the whole drain.
     #[must_use]
     pub fn within(&self) -> Duration {
         self.within
@@ -56,18 +59,25 @@ impl Drain {
     }
 
     setters! {
-        /// Sets the close code, and a reason of at most 123 bytes. Default: 1012 (service restart), after which clients
-        /// reconnect, and no reason.
+        /// Sets the close code and a reason of at most 123 bytes.
+        ///
+        /// Default: 1012 (service restart), which tells clients to reconnect, and no reason.
         fn with_code(code: CloseCode, reason: &str);
-        /// Sets how many connections are closed at once over all workers, and the average time between two batches.
-        /// Default: 100 connections every 100 ms. This limits how many clients reconnect at the same time. Each pause
-        /// is random, from 0.5 to 1.5 times `interval`.
+        /// Sets how many connections the server closes in each batch, across all workers, and the average time between
+        /// batches.
+        ///
+        /// Default: 100 connections every 100 ms. Batches keep clients from all reconnecting at the same time. Each
+        /// pause lasts a random time between 0.5 and 1.5 times `interval`.
         fn with_batches(batch: usize, interval: Duration);
-        /// Sets how long the whole drain may take. Default: 30 s. After half of this time, the server closes all
-        /// remaining connections at once, including the loops that still take input from before the drain. After three
-        /// quarters, it ends the handlers of peers that have not answered. At the end, it drops the connections that
-        /// are left, cancels unfinished [tasks](crate::workers::TaskGuard), and logs their number. An endpoint with an
-        /// adapter may then take 1 s more, to [send its last broadcasts](crate::Running::drain).
+        /// Sets the timeout for the whole drain. Default: 30 s.
+        ///
+        /// - After half of this time, the server closes all remaining connections, including those whose receive loops
+        ///   are still working through earlier messages.
+        /// - After three quarters, it ends the handlers of clients that haven't answered the Close.
+        /// - At the timeout, it drops any connections that are left, cancels unfinished
+        ///   [tasks](crate::workers::TaskGuard), and logs how many there were.
+        ///
+        /// An endpoint with an adapter can take up to 1 s longer to [send its last broadcasts](crate::Running::drain).
         fn with_within(within: Duration);
     }
 }
@@ -80,7 +90,8 @@ pub trait Drainer: Send + Sync + std::fmt::Debug {
     /// that of `asked`. `None` closes all connections of the group at once, with 1001.
     fn plan(&self, asked: &Drain) -> Option<Drain>;
 
-    /// Whether the server enlarges the batches so that all connections are closed in the first half of the drain.
+    /// Returns whether the server enlarges the batches so that all connections are closed in the first half of the
+    /// drain.
     fn has_growing_batches(&self) -> bool {
         false
     }
@@ -90,18 +101,18 @@ pub trait Drainer: Send + Sync + std::fmt::Debug {
     fn handle_round(&self, round: &DrainRound) {}
 }
 
-/// A batch of connections that a worker has closed in a drain. The observer of a channel endpoint gets it.
+/// A batch of connections that a worker closed during a drain, as reported to a channel endpoint's observer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DrainRound {
-    /// The worker that has closed the batch.
+    /// The worker that closed the batch.
     pub worker: WorkerId,
     /// The number of connections in the batch.
     pub count: usize,
     /// The number of the mount's connections on the worker when the drain began. If the worker has closed more than
     /// that so far, this is the number of closed connections.
     pub total: usize,
-    /// The number of the batch, from 1.
+    /// The batch's number, starting at 1.
     pub index: usize,
     /// How many batches are expected.
     pub rounds: usize,

@@ -1,6 +1,6 @@
-//! The options of a connection: limits, Pings, allowed origins, compression, and what happens to a slow reader.
+//! Options for a connection: limits, Pings, allowed origins, compression and the policy for slow clients.
 //!
-//! [`SocketOptions`] holds them all. The other types are the arguments of its setters.
+//! Start with [`SocketOptions`]. The other types in this module are the arguments of its methods.
 
 // The docs of each setter repeat its default, and `docs/guide/limits.md` repeats those of the limits.
 
@@ -25,9 +25,22 @@ pub use crate::output::policy::WhenFull;
 pub use wingbeat_websocket::Limits;
 pub use wingbeat_websocket::deflate::{Compression, DeflateBudget, DeflateConfig, DeflateParams};
 
-/// The limits and features of a connection. All connections of a mount share one value.
+/// The limits and features of a plain WebSocket connection.
 ///
-/// These options are for plain WebSockets: a `Socket` with channels takes `wingbeat::MountOptions` instead.
+/// ```
+/// use std::time::Duration;
+/// use wingbeat_transport::options::{Limits, RateLimit};
+/// use wingbeat_transport::{DeflateConfig, SocketOptions};
+///
+/// let options = SocketOptions::default()
+///     .with_limits(Limits::DEFAULT.with_max_message_bytes(64 << 10))
+///     .with_rate_limit(RateLimit::default())
+///     .with_idle_timeout(Duration::from_secs(120))
+///     .with_deflate(DeflateConfig::DEFAULT);
+/// ```
+///
+/// Pass the options to [`Server::socket`](crate::Server::socket) or [`Server::handler`](crate::Server::handler), and
+/// they apply to every connection at that path. For a `Socket` with channels, use `wingbeat::MountOptions` instead.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct SocketOptions {
@@ -43,8 +56,8 @@ pub struct SocketOptions {
     pub(crate) congested_bytes: usize,
     pub(crate) deflate: Option<DeflateConfig>,
     pub(crate) deflate_budget: Arc<DeflateBudget>,
-    /// Whether [`WebSocket::recv_any`](crate::WebSocket::recv_any) returns Pings and Pongs, too. Default: no. A
-    /// [`Handler`](crate::Handler) always gets them.
+    /// Whether [`WebSocket::recv_any`](crate::WebSocket::recv_any) also returns Pings and Pongs. Default: `false`. A
+    /// [`Handler`](crate::Handler) always receives them.
     pub has_control_frames: bool,
     pub(crate) has_fragments: bool,
     pub(crate) checks_text: bool,
@@ -135,9 +148,11 @@ impl SocketOptions {
         }
     }
 
-    /// Sets the server's Pings. With a [`KeepAlive`], its times apply instead of the
-    /// [idle timeout](Self::with_idle_timeout). With `None`, the server sends no Pings, so the idle timeout also
-    /// disconnects a healthy peer that only listens. By default, the Pings follow from the idle timeout.
+    /// Sets your own Ping interval and timeout, or turns Pings off.
+    ///
+    /// By default, the server derives both times from the [idle timeout](Self::with_idle_timeout). A [`KeepAlive`]
+    /// replaces the idle timeout. With `None`, the server sends no Pings, so the idle timeout also disconnects a
+    /// healthy client that only listens.
     ///
     /// ```
     /// use std::time::Duration;
@@ -154,14 +169,24 @@ impl SocketOptions {
     }
 
     /// Sets a hard limit on a connection's output queue, in bytes of memory and in messages.
-    /// [`with_when_full`](Self::with_when_full) decides what happens at the limit. No burst may exceed it, unless you
-    /// also call [`with_max_burst_bytes`](Self::with_max_burst_bytes).
     ///
-    /// By default, the limit is soft: the queue holds 1 MiB or 1,024 messages, and a burst may add 24 MiB.
+    /// By default, the limit is soft: the queue holds 1 MiB or 1,024 messages, and a burst can add another 24 MiB. Once
+    /// you call this method, bursts can't exceed the limit unless you also call
+    /// [`with_max_burst_bytes`](Self::with_max_burst_bytes). [`with_when_full`](Self::with_when_full) controls what
+    /// happens at the limit.
     ///
-    /// The server stops reading from a peer that asks faster than it reads the answers, so that such a peer does not
-    /// fill the queue. [`Config::with_output_budget_bytes`](crate::Config::with_output_budget_bytes) limits the memory
-    /// of all queues together.
+    /// To limit the memory of all queues combined, use
+    /// [`Config::with_output_budget_bytes`](crate::Config::with_output_budget_bytes).
+    ///
+    /// # When the server pauses reading
+    ///
+    /// The server normally keeps reading from a client that has output queued, which lets a user cancel a long
+    /// download. In three cases, it pauses reading until the client has worked through more of its queue. The
+    /// connection stays open, and TCP flow control slows the client down.
+    ///
+    /// - The client sends requests faster than it reads responses, and those responses have added 64 KiB to its queue.
+    /// - The client's queue is one-third full (about 8 MiB by default).
+    /// - Slow clients are using more than a quarter of the output budget.
     #[must_use]
     pub fn with_max_output(self, max_output_bytes: usize, max_output_messages: usize) -> Self {
         let queue_limit = match self.queue_limit {
@@ -171,92 +196,122 @@ impl SocketOptions {
         Self { max_output_bytes, max_output_messages, queue_limit, ..self }
     }
 
-    /// Sets how many bytes a burst may add to a full output queue, before [`WhenFull::Close`] closes the connection.
-    /// Default: 24 MiB, or none with the hard limit of [`with_max_output`](Self::with_max_output).
+    /// Sets how many bytes a burst can add to a full output queue.
+    ///
+    /// Default: 24 MiB, or 0 if you set a hard limit with [`with_max_output`](Self::with_max_output). Above this limit,
+    /// [`WhenFull::Close`] closes the connection.
     #[must_use]
     pub fn with_max_burst_bytes(self, max_burst_bytes: usize) -> Self {
         Self { queue_limit: QueueLimit::Burst(max_burst_bytes), ..self }
     }
 
     setters! {
-        /// Sets the limits for received frames, messages and fragments. Default: [`Limits::DEFAULT`].
+        /// Sets the limits on incoming frames, messages and fragments. Default: [`Limits::DEFAULT`], which allows
+        /// messages of up to 8 MiB.
         fn with_limits(limits: Limits);
-        /// Sets how long the peer may be silent before the server closes the connection; `None` for no limit. Default:
-        /// 60 s. A peer that still reads queued data is not silent, nor one whose input waits for the application.
+        /// Sets how long a client can be silent before the server closes the connection.
         ///
-        /// The server sends a Ping to a silent peer after half of this time, and at least every 30 s, so a peer that
-        /// only listens stays connected. Only [`with_keep_alive(None)`](Self::with_keep_alive) turns these Pings off.
+        /// Default: 60 s. Pass `None` for no limit.
         ///
-        /// Once 16 KiB wait for a peer that gets Pings, a timeout below 5 min grows fivefold, up to 5 min, because TCP
-        /// shows the peer's progress only in large steps. If the system does not tell what waits, all output since the
-        /// peer's last input counts.
+        /// A healthy client stays connected even if it only listens, because the server sends it a Ping after half the
+        /// timeout, and at least every 30 s. To turn these Pings off, call
+        /// [`with_keep_alive(None)`](Self::with_keep_alive). A client doesn't count as silent while it's reading queued
+        /// output, or while its messages are waiting for your code.
         ///
-        /// With a timeout of up to 60 s, Linux also tells a lost link from a slow reader. The connection ends if output
-        /// has waited for 30 s, the peer's TCP window is open, and its system has acknowledged nothing for 75 s.
+        /// # Slow clients
         ///
-        /// Whatever the peer sends, the server closes the connection with 1013 if queued output makes no progress for
-        /// ten minutes. A longer timeout, or `None`, also applies to output within `max_output_bytes`.
+        /// TCP reports a reader's progress only in large steps, so a slow client can look silent. If Pings are on and
+        /// at least 16 KiB is queued, the server therefore waits five times as long, up to 5 minutes. A timeout above 5
+        /// minutes stays as it is.
         ///
-        /// If the process is stopped or a callback blocks the worker, this pause does not count towards the timeouts of
-        /// connections. It does not postpone the end of a drain or the expiry of credentials.
+        /// If queued output makes no progress for 10 minutes, the server closes the connection with 1013, even if the
+        /// client keeps sending. A longer idle timeout, or `None`, extends this time for output that fits within [the
+        /// queue's limit](Self::with_max_output).
         ///
-        /// Output that never has to wait proves little, because the system of a frozen program accepts it too. For an
-        /// open raw connection, it counts as a sign of life from 16 KiB in 30 s.
+        /// # Special cases
         ///
-        /// For data in the TCP send buffer, the server asks the kernel about the peer's progress. Linux reports it
-        /// through netlink. macOS, FreeBSD and NetBSD report only how much data is left, as does Linux if a sandbox
-        /// forbids netlink. There, the server can need twice the timeout to notice that a peer without Pings has
-        /// vanished. Windows and the remaining systems report nothing, so a slow reader can look silent.
+        /// - Time during which the process is suspended or a callback blocks the worker doesn't count toward a
+        ///   connection's timeouts. It does count toward a drain's timeout and the expiry of credentials.
+        /// - A write that succeeds immediately proves little, because the kernel accepts data even for a frozen
+        ///   program. On an open plain WebSocket, such writes count as activity only if they add up to 16 KiB in 30 s.
+        ///
+        /// # Platform-specific behavior
+        ///
+        /// The server asks the kernel how much of the TCP send buffer the client has received.
+        ///
+        /// - Linux reports this through netlink. If the timeout is at most 60 s, the server can also tell a network
+        ///   failure from a slow client. It closes the connection once output has waited for 30 s, the client's TCP
+        ///   window is open, and the client has acknowledged nothing for 75 s.
+        /// - macOS, FreeBSD and NetBSD report only how much data is left, as does Linux if a sandbox forbids netlink.
+        ///   With Pings off, the server can take twice the timeout to detect a dead connection.
+        /// - Windows and other systems report nothing, so a slow client can look silent. All output since the client's
+        ///   last input counts toward the 16 KiB that extends the timeout.
         fn with_idle_timeout(idle_timeout: impl Into<Option<Duration>>);
-        /// Sets the close code for a silent peer. Default: 1001.
+        /// Sets the close code that the server sends to a client that has been silent for too long. Default: 1001.
         fn with_idle_close(idle_close: CloseCode);
-        /// Sets how long a message may take from its first byte to its last; `None` for no limit. Default: 15 min.
-        /// Beyond it the server closes the connection with 1008. The idle timeout does not cover this, because a peer
-        /// that sends byte by byte is never silent.
+        /// Sets how long a single message can take to arrive, from its first byte to its last.
+        ///
+        /// Default: 15 minutes. Pass `None` for no limit. After the timeout, the server closes the connection with
+        /// 1008. The idle timeout doesn't cover this case, because a client that sends one byte at a time is never
+        /// silent.
         fn with_message_timeout(message_timeout: impl Into<Option<Duration>>);
-        /// Sets how much the peer may send. Default: no limit. [`RateLimit::default`] suits a public server.
+        /// Limits how fast a client can send messages and bytes.
+        ///
+        /// Default: no limit. [`RateLimit::default`] is suitable for a public server.
         fn with_rate_limit(rate_limit: RateLimit);
-        /// Sets how long the peer may take to answer the server's Close, and to close the TCP connection after it.
-        /// Default: 5 s. After that, the server drops the socket. The time starts again whenever the peer reads some of
-        /// the data before the Close. A peer that reads nothing is dropped after twice the time at the latest.
+        /// Sets how long the server waits for a client to answer its Close frame and close the TCP connection.
         ///
-        /// After a close with 1000 and after the peer's own Close, the server also waits as long as the default
-        /// [idle timeout](Self::with_idle_timeout) allows, so that a slow reader gets all data before the Close. The
-        /// [delivery timeout](Self::with_delivery_timeout) limits that wait.
+        /// Default: 5 s. After that, the server drops the TCP socket, along with any unsent data. The timeout restarts
+        /// whenever the client reads some of the data that precedes the Close. A client that reads nothing is dropped
+        /// after at most twice the timeout.
         ///
-        /// After your own close with any code, the handler gets the peer's messages for at most this time.
+        /// If you close with 1000, or if the client closes first, the server is more patient, so that a slow client
+        /// receives everything you sent. It waits as long as the default [idle timeout](Self::with_idle_timeout)
+        /// allows, even if you shorten the close timeout. To limit that wait, use
+        /// [`with_delivery_timeout`](Self::with_delivery_timeout). To give a slow client more time after any other
+        /// code, as a gateway that forwards close codes should, raise the close timeout.
+        ///
+        /// After you close with any code, your handler keeps receiving the client's messages for up to this long.
         fn with_close_timeout(close_timeout: Duration);
-        /// Sets how long a peer that keeps reading may take to read all data before the Close; `None` for no limit.
-        /// Default: 10 min, counted from the first restart of the [close timeout](Self::with_close_timeout). After
-        /// that, the server drops the socket and the unsent data.
+        /// Sets the total time a slow client has to read the data that precedes a Close frame.
         ///
-        /// To see whether the peer reads, the server asks the operating system how much data the peer has acknowledged.
-        /// Windows does not report this. So on Windows, a very slow reader that keeps sending may lose the data in the
+        /// Default: 10 minutes, measured from the first restart of the [close timeout](Self::with_close_timeout). Pass
+        /// `None` for no limit. After the timeout, the server drops the TCP socket and the unsent data.
+        ///
+        /// To find out whether the client is reading, the server asks the operating system how much data the client has
+        /// acknowledged. Windows doesn't report this, so a very slow client that keeps sending can lose the data in the
         /// system's buffer.
         fn with_delivery_timeout(delivery_timeout: impl Into<Option<Duration>>);
-        /// Sets what happens to a message that does not fit into the output queue. Default: [`WhenFull::Close`], with
-        /// 1013.
+        /// Sets what happens to a message that doesn't fit in the output queue. Default: [`WhenFull::Close`], which
+        /// closes the connection with 1013.
         fn with_when_full(when_full: WhenFull);
         /// Sets the number of queued bytes above which a connection counts as
         /// [congested](crate::Context::is_congested). Default: 64 KiB.
         fn with_congested_bytes(congested_bytes: usize);
-        /// Sets how messages are compressed if the client offers permessage-deflate (RFC 7692). Default: no
-        /// compression. Read [`Compression::Never`] before you send secrets in compressed messages.
+        /// Enables compression for clients that offer permessage-deflate (RFC 7692).
+        ///
+        /// Default: no compression. If your messages contain secrets, read [`Compression::Never`] first.
         fn with_deflate(deflate: DeflateConfig);
-        /// Sets the memory for context takeover, for all connections together. If none is left, new connections do not
-        /// use context takeover. Default: one budget for the whole process, with a 16th of its memory, but from 16 to
-        /// 256 MiB.
+        /// Sets how much memory all connections combined can use for context takeover.
+        ///
+        /// By default, the whole process shares one budget: a sixteenth of its memory, but at least 16 MiB and at most
+        /// 256 MiB. When the budget is used up, new connections compress without context takeover.
         fn with_deflate_budget(deflate_budget: Arc<DeflateBudget>);
-        /// Sets whether [`WebSocket::recv_any`](crate::WebSocket::recv_any) returns Pings and Pongs, too.
+        /// Sets whether [`WebSocket::recv_any`](crate::WebSocket::recv_any) also returns Pings and Pongs. Default:
+        /// `false`.
         fn with_control_frames(has_control_frames: bool);
-        /// Sets whether [`Handler::handle_fragment`](crate::Handler::handle_fragment) gets the parts of a message as
-        /// they arrive. Default: no. The server then does not collect the parts, so with [`Limits`] of `usize::MAX` and
-        /// `u32::MAX` a message may be endless, and the [message timeout](Self::with_message_timeout) does not apply.
-        /// Each compressed message takes about 94 KiB while it arrives.
+        /// Sets whether the parts of a message are passed to
+        /// [`Handler::handle_fragment`](crate::Handler::handle_fragment) as they arrive.
+        ///
+        /// Default: `false`. With this option, the server doesn't buffer the parts. If you also raise the [`Limits`] to
+        /// `usize::MAX` and `u32::MAX`, a message can be endless, and the [message timeout](Self::with_message_timeout)
+        /// doesn't apply. Each compressed message uses about 94 KiB while it's arriving.
         fn with_fragments(has_fragments: bool);
-        /// Sets whether the server checks that text is UTF-8. Default: yes, as RFC 6455 §8.1 requires. Without the
-        /// check, [`Handler::handle_unchecked_text`](crate::Handler::handle_unchecked_text) gets the text as bytes. The
-        /// reason of a Close is always checked.
+        /// Sets whether the server checks that text messages are valid UTF-8.
+        ///
+        /// Default: `true`, as RFC 6455 §8.1 requires. Without the check,
+        /// [`Handler::handle_unchecked_text`](crate::Handler::handle_unchecked_text) receives the text as bytes. The
+        /// reason in a Close frame is always checked.
         fn with_checked_text(checks_text: bool);
         /// Sets which origins may open a connection from a browser. Default: [`CheckOrigin::SameHost`].
         fn with_check_origin(check_origin: CheckOrigin);

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use http::header::ORIGIN;
 use http::{HeaderMap, HeaderValue};
 
-/// Which origins may open a connection.
+/// Controls which origins can open a connection from a browser.
 ///
 /// ```
 /// # use wingbeat_transport::options::CheckOrigin;
@@ -21,21 +21,22 @@ use http::{HeaderMap, HeaderValue};
 #[derive(Clone)]
 #[non_exhaustive]
 pub enum CheckOrigin {
-    /// Every origin. Use this only if the application does not trust what browsers send by themselves, such as cookies.
+    /// Allows every origin. Use this only if your application doesn't trust credentials that browsers send
+    /// automatically, such as cookies.
     Any,
-    /// The origin's host and port equal those of the request's `Host` field; the schemes may differ, as they do behind
-    /// a proxy that handles TLS.
+    /// Allows an origin whose host and port match the request's `Host` header. The scheme can differ, as it does behind
+    /// a proxy that terminates TLS.
     SameHost,
-    /// The origin's scheme, host and port equal those of the request (`check_origin: :conn`).
+    /// Allows an origin whose scheme, host and port match the request's, like Phoenix's `check_origin: :conn`.
     SameOrigin,
-    /// The origin's host equals this one; scheme and port do not matter (`check_origin: true`).
+    /// Allows an origin with this host and any scheme or port, like Phoenix's `check_origin: true`.
     Host(String),
-    /// The origin matches one of these patterns (`check_origin: [..]`).
+    /// Allows an origin that matches one of these patterns, like Phoenix's `check_origin: [..]`.
     ///
-    /// A page whose origin is listed by name, with its scheme and without `*`, may also send cookies with long polling,
-    /// as it does with a WebSocket.
+    /// If you list an origin exactly, with its scheme and without `*`, its pages can send cookies with long polling, as
+    /// they do with WebSockets.
     List(Vec<OriginPattern>),
-    /// The function decides. It gets the text of the `Origin` field, which may be anything.
+    /// Calls a function to decide. The function receives the unvalidated text of the `Origin` header.
     Custom(Arc<dyn Fn(&str) -> bool + Send + Sync>),
 }
 
@@ -94,10 +95,12 @@ impl fmt::Debug for CheckOrigin {
     }
 }
 
-/// A pattern for allowed origins, such as `https://example.com`, `//example.com:4000` or `//*.example.com`. Without a
-/// scheme or a port, it matches any. A scheme implies its default port. `*.x` matches `x` and all its subdomains.
+/// A pattern for allowed origins, such as `https://example.com`, `//example.com:4000` or `//*.example.com`.
 ///
-/// `file://` is the only pattern without a host. Some clients for devices send this origin.
+/// A pattern without a scheme matches any scheme and, unless it specifies a port, any port. A scheme implies its
+/// default port. `*.x` matches `x` and all its subdomains.
+///
+/// `file://` is the only pattern without a host. Some clients on devices send this origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OriginPattern {
     scheme: Option<String>,
@@ -125,7 +128,8 @@ impl OriginPattern {
     }
 }
 
-/// The text is not an origin or a pattern: the `//` or the host is missing, or the port is invalid.
+/// The error returned when an origin pattern can't be parsed, because the `//` or the host is missing or the port is
+/// invalid.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not an origin such as \"https://example.com\", \"//example.com\" or \"//*.example.com\"")]
 pub struct OriginError(String);

@@ -1,10 +1,11 @@
 //! How much a peer may send.
 
-/// How much a peer may send, and what happens beyond that; see
+/// A limit on how fast a client can send, for use with
 /// [`SocketOptions::with_rate_limit`](crate::SocketOptions::with_rate_limit).
 ///
-/// `Default` suits a public server whose clients are browsers: 100 messages per second, with bursts of 1,000; 1 MiB per
-/// second, with bursts of 16 MiB; [`RateLimitAction::Close`].
+/// The default is suitable for a public server whose clients are browsers. It allows 100 messages per second with
+/// bursts of 1,000, and 1 MiB per second with bursts of 16 MiB. Above the limit, the server [closes the
+/// connection](RateLimitAction::Close).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RateLimit {
     pub(crate) messages: Allowance,
@@ -21,7 +22,7 @@ pub(crate) struct Allowance {
     pub(crate) burst: u32,
 }
 
-/// What happens to a peer that sends more than is allowed.
+/// What the server does when a client exceeds its rate limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum RateLimitAction {
@@ -29,8 +30,8 @@ pub enum RateLimitAction {
     /// the message that exceeds the limit.
     #[default]
     Close,
-    /// The server stops reading until the peer may send again. TCP slows the peer down, and no message is lost. The
-    /// answers to its Pings are delayed, too.
+    /// The server stops reading until the client is allowed to send again. TCP flow control slows the client down, and
+    /// no messages are lost. Responses to the client's Pings are delayed too.
     Pause,
 }
 
@@ -45,26 +46,27 @@ impl Default for RateLimit {
 }
 
 impl RateLimit {
-    /// Sets the limit for messages, including Pings and Pongs: `per_second` on average, and `burst` at once after a
-    /// pause. 0 counts as 1.
+    /// Limits messages, including Pings and Pongs, to an average of `per_second`, with up to `burst` back to back after
+    /// a pause.
     ///
-    /// A message counts when it is complete. If the handler gets fragments as they arrive, each part counts.
+    /// A value of 0 is treated as 1. A message counts once it's complete. If your handler receives messages in parts,
+    /// each part counts.
     #[must_use]
     pub fn with_messages(self, per_second: u32, burst: u32) -> Self {
         Self { messages: Allowance { per_second, burst }, ..self }
     }
 
-    /// Sets the limit for received bytes, including frame headers: `per_second` on average, and `burst` at once after a
-    /// pause. 0 counts as 1.
+    /// Limits incoming bytes, including frame headers, to an average of `per_second`, with up to `burst` back to back
+    /// after a pause.
     ///
-    /// Compressed messages count with their compressed size. A message that has begun may exceed the limit; the peer
-    /// must then wait longer before its next message.
+    /// A value of 0 is treated as 1. A compressed message counts at its compressed size. A message that has started to
+    /// arrive can exceed the limit, but the client then has to wait longer before its next one.
     #[must_use]
     pub fn with_bytes(self, per_second: u32, burst: u32) -> Self {
         Self { bytes: Allowance { per_second, burst }, ..self }
     }
 
-    /// Sets what happens beyond the limits. Default: [`RateLimitAction::Close`].
+    /// Sets what happens when a client exceeds the limit. Default: [`RateLimitAction::Close`].
     #[must_use]
     pub fn with_action(self, action: RateLimitAction) -> Self {
         Self { action, ..self }

@@ -3,24 +3,25 @@
 //! An application sets [`WhenFull`] for a whole connection, and channels set a [`Shedding`] for a group of messages.
 //! Both become a [`DropPolicy`], which the output queue applies.
 
-/// What happens to a message if the peer does not read and its output queue is full, see
-/// [`SocketOptions::with_max_output`](crate::SocketOptions::with_max_output).
+/// What the server does with a message when a slow client's [output queue](crate::SocketOptions::with_max_output) is
+/// full.
 ///
-/// The server drops a message only if none of it is written yet, and only if it comes from outside of the connection's
-/// handler: from [`Turn::send_to`](crate::workers::Turn::send_to), [`Turn::send_many`](crate::workers::Turn::send_many) and
-/// [`ConnectionHandle::send`](crate::ConnectionHandle::send). It never drops what the handler sends with its
-/// [`Context`](crate::Context), messages of [`ConnectionHandle::reply`](crate::ConnectionHandle::reply), Pongs and
-/// Closes. If it cannot make space for such a message, it closes the connection with 1013. Dropping messages does not
-/// break compression.
+/// The server can drop only messages that it hasn't started writing and that come from outside the connection's
+/// handler: from [`Turn::send_to`](crate::workers::Turn::send_to), [`Turn::send_many`](crate::workers::Turn::send_many)
+/// or [`ConnectionHandle::send`](crate::ConnectionHandle::send). Dropping messages doesn't break compression.
+///
+/// The server never drops Pongs, Close frames, or messages sent with the handler's [`Context`](crate::Context) or with
+/// [`ConnectionHandle::reply`](crate::ConnectionHandle::reply). If it can't make space for one of these, it closes the
+/// connection with 1013.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum WhenFull {
-    /// Closes the connection with 1013. So a client never misses a message without noticing, and can reconnect.
+    /// Closes the connection with 1013, so the client never misses a message without noticing and can reconnect.
     #[default]
     Close,
     /// Drops the new message. Queued messages are still delivered.
     DropNewest,
-    /// Drops the messages that have waited longest, to make space for the new one.
+    /// Drops the oldest queued messages to make space for the new one.
     DropOldest,
 }
 

@@ -19,8 +19,10 @@ use crate::recv_loop::queue::Incoming;
 use crate::recv_loop::websocket::WebSocket;
 use crate::send_error::SendError;
 
-/// Replaces axum's `WebSocket`: it has the same methods, `Stream` and `Sink`, with axum's own `Message` and `Error`.
-/// [`WebSocketUpgrade::on_upgrade_axum`](crate::WebSocketUpgrade::on_upgrade_axum) creates it.
+/// A replacement for axum's `WebSocket`, with the same methods and with axum's `Message` and `Error` types.
+///
+/// It implements `Stream` and `Sink`. To get one, call
+/// [`WebSocketUpgrade::on_upgrade_axum`](crate::WebSocketUpgrade::on_upgrade_axum).
 ///
 /// ```
 /// use axum::{extract::ws::Message, response::Response};
@@ -39,8 +41,77 @@ use crate::send_error::SendError;
 /// }
 /// ```
 ///
-/// If you drop the socket before either side has sent a Close, the server closes with 1011, so that the client does not
-/// take the session for complete.
+/// If you drop the socket before either side has sent a Close frame, the server closes the connection with 1011, so
+/// that the client doesn't assume the session completed.
+///
+/// # Differences from axum
+///
+/// The guide's page "Coming from axum" covers the differences that most applications notice. These are the rest.
+///
+/// ## Opening a connection
+///
+/// | if | axum | Wingbeat |
+/// |---|---|---|
+/// | a GET has no upgrade headers | returns 400 | returns 426 |
+/// | `Sec-WebSocket-Key` is not 16 bytes in base64 | accepts | returns 400, as RFC 6455 requires |
+/// | an offered subprotocol contains `=`, `/` or a space | accepts | returns 400, as RFC 6455 requires |
+/// | you select a subprotocol that wasn't offered | accepts, but browsers abort the connection | returns 500 and logs the reason |
+///
+/// ## Closing a connection
+///
+/// | if | axum | Wingbeat |
+/// |---|---|---|
+/// | the callback panics | the client sees 1006 once both halves are dropped | the client sees 1011 immediately |
+/// | the client closes and you don't read to the end | the client gets no response and sees 1006 | the server answers the Close, with 1011 if you drop the socket first |
+/// | you send after the client's Close without reading | the client receives your messages | the server answers the Close after 1 s, and later sends fail |
+/// | you spend over a minute on a message that precedes the client's Close | waits forever | answers the Close, and later sends fail; `recv` still returns the remaining messages, then an error |
+/// | you are slow to handle the last message before a Close or a drain | you can send until your next `recv` | sends fail after 1 s, or later if you were also slow to handle earlier messages; a drain closes the connection immediately if nothing has arrived for 1 s and nothing is queued |
+/// | the server shuts down before your first `recv` | the callback is canceled | sends fail, but `recv` still returns the queued messages |
+/// | the program exits without a drain | the client sees 1006, and the callback is dropped | the client sees 1012, and the callback is dropped |
+/// | you close with a forbidden code, such as 1006 | the client receives an invalid frame | the client sees 1011 |
+/// | you close with a reason longer than 123 bytes | the client receives an invalid frame | the server truncates the reason |
+/// | a frame's length is not in its shortest form | accepts the frame | closes with 1002, because RFC 6455 requires that form |
+/// | you downcast an `Error` | it contains a tungstenite error | it contains a `std::io::Error` from `recv` or a `SendError` from `send` |
+///
+/// [`WebSocket::recv`] has the exact timeouts for responding after the client's Close.
+///
+/// ## Limits
+///
+/// | if | axum | Wingbeat |
+/// |---|---|---|
+/// | a message has more than 16,384 fragments | accepts it | closes with 1008 |
+/// | you don't call `recv` | doesn't answer Pings | answers Pings until 16 other messages or 4 MiB are queued, and buffers the newest 128 Pings and Pongs for `recv` |
+/// | you answer a Ping yourself | your Pong replaces the automatic one | has already answered, so the client receives two Pongs |
+/// | a client stops reading | a flush waits until the OS has accepted everything; over HTTP/2, hyper buffers a few messages | a flush returns as long as no more than 64 KiB is queued |
+/// | that client still isn't reading after your Close | waits forever | waits as long as it would after an orderly close (up to 10 minutes), with any close code and even if you drop the socket |
+///
+/// ## Threads
+///
+/// | if | axum | Wingbeat |
+/// |---|---|---|
+/// | you set `thread_stack_size` or another runtime option | applies to the callback | doesn't apply; the stack size is 16 MiB or `RUST_MIN_STACK` bytes, whichever is larger |
+/// | you answer a message while more are queued | writes each response | batches the responses; to write immediately, call `flush` a second time |
+/// | you send from outside the connection's thread | writes on your thread | hands the message to the worker and waits only in the cases below |
+/// | the process exits right after a send from another thread | has already written the message | writes it when `main` returns or on `process::exit`, but not if the process aborts or is killed |
+/// | a test connects and then broadcasts | the callback has usually subscribed by then | the callback may not have started; subscribe before `on_upgrade_axum` |
+/// | a test pauses tokio's clock | the callback follows that clock | the worker has its own clock |
+///
+/// ## Sending while you hold a lock
+///
+/// You can keep your sinks in a shared map and hold the map's lock while sending. This is safe with tokio's `Mutex`,
+/// which never blocks a worker. A blocking lock, such as `DashMap`'s, is safe only if the task is never suspended while
+/// holding it. You can send one small message to any number of sinks without suspending the task, but a send does
+/// suspend it in these cases:
+///
+/// - More than 64 KiB is queued for that client. If you send from another thread, a single message over 64 KiB triggers
+///   this.
+/// - The task sends to the same sink again after using up tokio's cooperative scheduling budget, which covers 128 small
+///   messages. For example, this happens if you send two messages to each of 100 sinks.
+/// - You send from another thread, and either the worker's inbox is half full or the server runs on Windows.
+///
+/// While the sender is suspended, a single callback waiting for the lock can deadlock its worker. (By contrast, axum
+/// keeps running as long as its runtime has a free thread.) If any of these cases apply, use tokio's `Mutex`, or give
+/// each client a channel and a task that owns its sink.
 pub struct AxumSocket {
     socket: WebSocket,
     protocol: Option<HeaderValue>,
@@ -64,24 +135,30 @@ impl AxumSocket {
         Self { socket, protocol, input: InputState::Open }
     }
 
-    /// Returns the next message. The client's Close or an error comes last, and `None` after it. Cancel-safe.
+    /// Receives the next message.
     ///
-    /// The server answers Pings by itself. It keeps the newest 128 Pings and Pongs that you have not received.
+    /// The last item is the client's Close or an error. After that, this method returns `None`. It's cancel-safe.
+    ///
+    /// The server answers Pings automatically, and buffers the newest 128 Pings and Pongs that you haven't received
+    /// yet.
     ///
     /// # Errors
-    /// If the connection was lost, or the server has ended it because of a limit, a broken rule or a shutdown. The
-    /// inner error is an [`io::Error`].
+    /// Returns an error if the connection was lost, or if the server closed it because of a limit, a protocol violation
+    /// or a shutdown. The inner error is an [`io::Error`].
     pub async fn recv(&mut self) -> Option<Result<ws::Message, Error>> {
         self.next().await
     }
 
-    /// Waits until the output queue has space, sends the message, and flushes. If the future is dropped during that
-    /// first wait, nothing is sent. [`WebSocket::send`] says when a send suspends its task.
+    /// Waits until the output queue has space, then sends the message and flushes.
     ///
-    /// A Close with a code that RFC 6455 §7.4 forbids is sent with 1011.
+    /// If you drop the future while it's waiting for space, nothing is sent. See [`WebSocket::send`] for when a send
+    /// suspends its task.
+    ///
+    /// If you send a Close with a code that RFC 6455 §7.4 forbids, the server sends 1011 instead.
     ///
     /// # Errors
-    /// If the connection is closed, or a Ping or Pong has more than 125 bytes. The inner error is a [`SendError`].
+    /// Returns an error if the connection is closed, or if a Ping or Pong is longer than 125 bytes. The inner error is
+    /// a [`SendError`].
     pub async fn send(&mut self, message: ws::Message) -> Result<(), Error> {
         // Unlike `SinkExt::send`, this frees a large message only after the wait, so that `recv` can reuse its memory.
         poll_fn(|cx| self.socket.poll_space(cx)).await.map_err(Error::new)?;
@@ -89,7 +166,7 @@ impl AxumSocket {
         poll_fn(|cx| self.socket.poll_written(cx)).await.map_err(Error::new)
     }
 
-    /// The negotiated subprotocol, if there is one.
+    /// Returns the negotiated subprotocol, if any.
     #[must_use]
     pub fn protocol(&self) -> Option<&HeaderValue> {
         self.protocol.as_ref()

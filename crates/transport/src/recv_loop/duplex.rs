@@ -11,9 +11,11 @@ use crate::recv_loop::queue::Incoming;
 use crate::recv_loop::websocket::{WebSocket, WebSocketState};
 use crate::send_error::SendError;
 
-/// Like [`WebSocket::recv`]: returns complete messages, and ends when the connection is closed. There are no errors;
-/// [`WebSocket::closed`] says how the connection ended. For `forward`, turn the messages into results with `map(Ok)`.
-/// `forward` closes with 1000, however the stream has ended, so a gateway must pass the code on itself.
+/// Yields complete messages like [`WebSocket::recv`], and ends when the connection closes.
+///
+/// The stream yields no errors. To find out how the connection ended, call [`WebSocket::closed`]. To use `forward`,
+/// wrap the messages with `map(Ok)`. `forward` always closes with 1000, even after a failure, so a gateway has to
+/// forward the close code itself.
 ///
 /// ```
 /// use futures_util::StreamExt;
@@ -41,15 +43,18 @@ impl Stream for WebSocket {
     }
 }
 
-/// Like [`WebSocket::send`]: accepts the next message once the output queue has space for it. Closing the sink starts
-/// the closing handshake with 1000, after all earlier messages.
+/// Sends messages like [`WebSocket::send`], accepting each one when the output queue has space.
 ///
-/// A flush offers the output to the operating system, and so does a close. But if further received messages wait, the
-/// first flush after a `recv` may leave the write to a later one, or to the task's next wait. So the answers to a batch
-/// of messages share one write. Over HTTP/2, a flush only passes the output to the task of the shared connection.
+/// Closing the sink sends all earlier messages and then starts the closing handshake with 1000.
 ///
-/// On another thread than the connection's worker, or if that worker has other work to do first, a flush leaves the
-/// write to the worker. See [`WebSocket::send`] for when the task is suspended, and for the end of the program.
+/// Flushing or closing the sink passes the output to the operating system, with these exceptions:
+///
+/// - If more incoming messages are queued, the first flush after a `recv` may defer the write until a later flush or
+///   until the task yields. This lets the responses to a batch of messages share one write.
+/// - Over HTTP/2, a flush only passes the output to the task that runs the shared connection.
+/// - If you flush from another thread, or if the worker has other work to do first, the worker writes the output later.
+///
+/// See [`WebSocket::send`] for when the task is suspended and what happens when the process exits.
 impl Sink<OwnedMessage> for WebSocket {
     type Error = SendError;
 

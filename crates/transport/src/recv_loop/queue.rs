@@ -30,23 +30,23 @@ const MAX_WAITING: usize = 16;
 /// emptied the queue. While the input budget is short, one large message fills the queue.
 const MAX_WAITING_BYTES: usize = 4 << 20;
 
-/// How many Pings and Pongs may wait for an `AxumSocket`. Its docs and `docs/guide/coming-from-axum.md` repeat this
-/// number.
+/// How many Pings and Pongs may wait for an `AxumSocket`. Its docs repeat this number.
 const MAX_CONTROL_FRAMES: u8 = 128;
 
-/// What [`WebSocket::recv_any`](crate::WebSocket::recv_any) returns: by default, only messages.
+/// An item returned by [`WebSocket::recv_any`](crate::WebSocket::recv_any). With default options, it's always a
+/// message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Incoming {
     /// A complete message.
     Message(OwnedMessage),
-    /// A part of a message, instead of complete messages; see
+    /// A part of a message, instead of complete messages. See
     /// [`SocketOptions::with_fragments`](crate::SocketOptions::with_fragments).
     Fragment(Fragment<'static>),
-    /// A text that was not checked to be UTF-8; see
+    /// Text that hasn't been validated as UTF-8. See
     /// [`SocketOptions::with_checked_text`](crate::SocketOptions::with_checked_text).
     UncheckedText(Vec<u8>),
-    /// A Ping, which the server has already answered; see
+    /// A Ping, which the server has already answered. See
     /// [`SocketOptions::has_control_frames`](crate::SocketOptions::has_control_frames).
     Ping(Vec<u8>),
     /// A Pong.

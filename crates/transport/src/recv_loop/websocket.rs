@@ -34,8 +34,7 @@ pub(crate) enum WebSocketState {
     Ended(Closed),
 }
 
-/// An open connection with asynchronous methods to receive and send. Dropping it closes the connection with 1000. If
-/// its callback panics, or the task that holds it, the code is 1011.
+/// An open WebSocket connection with async methods for receiving and sending.
 ///
 /// ```
 /// # use wingbeat_transport::*;
@@ -49,6 +48,17 @@ pub(crate) enum WebSocketState {
 ///
 /// let server = Server::new(Config::default()).socket("/echo", SocketOptions::default(), echo);
 /// ```
+///
+/// Dropping the socket closes the connection with 1000. If your callback or the task that holds the socket panics, the
+/// code is 1011.
+///
+/// # Using it as a `Stream` and `Sink`
+///
+/// To close with a code after `split`, keep a clone of [`handle`](Self::handle). To read the client's close code,
+/// `reunite` the halves and call [`closed`](Self::closed).
+///
+/// If you import `SinkExt`, its `send` and `close` methods can shadow the socket's methods. In that case, write
+/// `WebSocket::send(&socket, message)`.
 pub struct WebSocket {
     pub(crate) handle: ConnectionHandle,
     pub(crate) queue: Arc<Mutex<LoopQueue>>,
@@ -64,13 +74,9 @@ impl std::fmt::Debug for WebSocket {
 }
 
 impl WebSocket {
-    /// Creates a handler that runs `serve` as a task when the connection is open. Use it with
-    /// [`Server::handler`](crate::Server::handler) if the task needs data from the request.
+    /// Creates a handler that runs `serve` as a task once the connection is open.
     ///
-    /// When the server shuts down, the task can clean up until the shutdown deadline. There is one exception: a task
-    /// that holds its socket, has never tried to receive from it or to close it, and has had no failed send a second
-    /// after the connection's end. The shutdown also waits for any other task that receives, until it has seen the end
-    /// or dropped the socket.
+    /// Use it with [`Server::handler`](crate::Server::handler) if the task needs data from the request.
     ///
     /// ```
     /// # use wingbeat_transport::*;
@@ -81,6 +87,14 @@ impl WebSocket {
     ///     }))
     /// });
     /// ```
+    ///
+    /// # Shutdown
+    ///
+    /// When the server shuts down, it waits for the task to finish, up to the shutdown timeout. It also waits for any
+    /// other task that receives from the socket, until that task sees the connection end or drops the socket.
+    ///
+    /// The server doesn't wait for a task that can't notice the close. That is a task that still holds its socket, has
+    /// never tried to receive from it or close it, and has had no send fail within a second of the connection ending.
     pub fn handler<F, Fut>(serve: F) -> impl Handler
     where
         F: FnOnce(WebSocket) -> Fut + Send + 'static,
@@ -89,20 +103,29 @@ impl WebSocket {
         Accepted { serve: Some(serve), feeder: Feeder::default() }
     }
 
-    /// Returns the next message, or `None` once the connection is closed. Cancel-safe: no message is lost if the future
-    /// is dropped.
+    /// Receives the next message, or returns `None` once the connection is closed.
     ///
-    /// You can still answer the messages before the peer's Close. The server answers that Close when this method
-    /// reaches it, or when the socket is dropped. It waits 60 s for you to take each queued message, and five minutes
-    /// in all. It waits only 1 s if you have been sending for 1 s without ever receiving. After the last message, it
-    /// waits 1 s, plus twice your longest time for a message since the Close came. A send that waits for the peer to
-    /// read can extend these times.
+    /// This method is cancel-safe: if you drop the future, no message is lost.
+    ///
+    /// # When the client closes
+    ///
+    /// You can still respond to the messages that came before the client's Close frame. The server answers the Close
+    /// when this method reaches it, when you drop the socket, or when one of these timeouts expires:
+    ///
+    /// - You have 60 s to receive each queued message, and 5 minutes in total.
+    /// - If you've been sending for 1 s and have never received, the server waits only 1 s.
+    /// - After the last message, you have 1 s, plus twice the longest time you've spent on a message since the Close
+    ///   arrived.
+    ///
+    /// A send that waits for the client to read can extend these times.
     pub async fn recv(&mut self) -> Option<OwnedMessage> {
         self.next().await
     }
 
-    /// As [`recv`](Self::recv), but also returns Pings, Pongs, fragments and unchecked text, if the options ask for
-    /// them. Cancel-safe.
+    /// Like [`recv`](Self::recv), but also returns Pings, Pongs, fragments and unchecked text if the options enable
+    /// them.
+    ///
+    /// This method is cancel-safe.
     pub async fn recv_any(&mut self) -> Option<Incoming> {
         poll_fn(|cx| self.poll_recv_any(cx)).await
     }
@@ -136,25 +159,34 @@ impl WebSocket {
         Poll::Ready(incoming)
     }
 
-    /// Sends a message, and waits until the output queue has space for another. If the future is dropped after its
-    /// first poll, the whole message is still sent. If it was never polled, nothing is sent.
+    /// Sends a message and waits until the output queue has space for another.
     ///
-    /// Messages that you send without another wait in between usually share one write. This method is fastest in the
-    /// loop's own task and in tasks that it has spawned.
+    /// If you drop the future after its first poll, the whole message is still sent. If the future was never polled,
+    /// nothing is sent.
     ///
-    /// A send suspends its task in two cases. The first is that more than 64 KiB wait for the connection, or that a
-    /// [message in fragments](Self::stream) is unfinished. The second is that the task has kept its thread for too
-    /// long: it has used up tokio's cooperative budget, and sends to the same socket again. So a broadcast of one
-    /// message to any number of sockets runs without a break.
+    /// Messages that you send back to back usually share one write. Sending is fastest from the connection's own task
+    /// and from tasks that it spawns.
     ///
-    /// On another thread than the connection's worker, a send returns before the worker has written the message. Until
-    /// then, the message counts towards the 64 KiB, with about 130 bytes of overhead. So the send of a larger message
-    /// always waits for the worker, as does any such send on Windows or while the worker's inbox is half full. The end
-    /// of the program waits for the write, including `process::exit`, unless the worker is blocked for 5 s. An abort
-    /// does not wait.
+    /// # When a send suspends the task
+    ///
+    /// On the connection's worker thread, a send suspends its task in these cases:
+    ///
+    /// - More than 64 KiB is queued for the connection, or a [fragmented message](Self::stream) is unfinished.
+    /// - The task has used up tokio's cooperative scheduling budget and sends to the same socket again.
+    ///
+    /// You can therefore send one message to any number of sockets without yielding.
+    ///
+    /// # Sending from another thread
+    ///
+    /// From any other thread, a send returns before the worker has written the message. Until it's written, the message
+    /// counts toward the 64 KiB, with about 130 bytes of overhead. Sending a larger message therefore always waits for
+    /// the worker. So does any send from another thread on Windows, or while the worker's inbox is half full.
+    ///
+    /// When `main` returns or you call `process::exit`, the process waits for the write, unless the worker is blocked
+    /// for 5 s. It doesn't wait if it aborts.
     ///
     /// # Errors
-    /// [`SendError::Closed`] when the connection is closed, [`SendError::Busy`] when the worker's inbox is full.
+    /// Returns [`SendError::Closed`] if the connection is closed, or [`SendError::Busy`] if the worker's inbox is full.
     pub async fn send(&self, message: Message<'_>) -> Result<(), SendError> {
         let is_refusable = true;
         let sent = self.handle.send_message(message, is_refusable);
@@ -189,20 +221,22 @@ impl WebSocket {
     /// [`SocketOptions::has_control_frames`](crate::SocketOptions::has_control_frames) is set.
     ///
     /// # Errors
-    /// As [`ConnectionHandle::ping`].
+    /// Returns the same errors as [`ConnectionHandle::ping`].
     pub fn ping(&self, payload: &[u8]) -> Result<(), SendError> {
         self.handle.ping(payload)
     }
 
-    /// The negotiated subprotocol, if there is one.
+    /// Returns the negotiated subprotocol, if any.
     #[must_use]
     pub fn subprotocol(&self) -> Option<&str> {
         self.subprotocol.as_deref()
     }
 
-    /// Starts the closing handshake. [`closed`](Self::closed) returns how the connection ended. Until the peer
-    /// answers, [`recv`](Self::recv) returns its messages, for at most
-    /// the [close timeout](crate::SocketOptions::with_close_timeout).
+    /// Starts the closing handshake.
+    ///
+    /// [`recv`](Self::recv) keeps returning messages until the client answers or the [close
+    /// timeout](crate::SocketOptions::with_close_timeout) expires. To find out how the connection ended, call
+    /// [`closed`](Self::closed).
     pub fn close(&self, code: CloseCode, reason: &str) {
         self.queue.lock().note_known_end();
         self.handle.close_always(code, reason);
@@ -224,8 +258,9 @@ impl WebSocket {
         sent
     }
 
-    /// Waits until the connection has ended, and returns how. Messages that arrive after this call are dropped.
-    /// Cancel-safe.
+    /// Waits until the connection has closed, and returns how it ended.
+    ///
+    /// Messages that arrive after this call are dropped. This method is cancel-safe.
     pub async fn closed(&mut self) -> &Closed {
         self.stop_receiving();
         if let WebSocketState::Open(_) = self.stage {
@@ -249,14 +284,16 @@ impl WebSocket {
         Poll::Ready(closed)
     }
 
-    /// The number of received messages in the queue. At 16 messages, or at 4 MiB of large messages, the server stops
-    /// reading from the peer. While the input budget is short, it stops at the first large message.
+    /// Returns the number of incoming messages in the queue.
+    ///
+    /// The server stops reading from the client once 16 messages, or 4 MiB of large messages, are queued. While the
+    /// input budget is running low, it stops at the first large message.
     #[must_use]
     pub fn waiting_messages(&self) -> usize {
         self.queue.lock().messages.len()
     }
 
-    /// A handle to the connection. Another task can send through a clone of it while this task receives.
+    /// Returns a handle to the connection. Another task can send through a clone of it while this task receives.
     #[must_use]
     pub fn handle(&self) -> &ConnectionHandle {
         &self.handle

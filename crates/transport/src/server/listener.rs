@@ -41,15 +41,19 @@ pub(crate) enum BindTarget {
 }
 
 impl Listener {
-    /// Listens on a TCP address. With port 0 the system chooses the port. All workers get connections.
+    /// Creates a listener on a TCP address.
+    ///
+    /// If the port is 0, the operating system chooses one. Connections are distributed across all workers.
     #[must_use]
     pub fn tcp(address: SocketAddr) -> Self {
         Self::new(BindTarget::Tcp(address))
     }
 
-    /// Listens on a Unix socket. The server replaces a socket file that no process listens on, and removes its own file
-    /// when it ends. Clients have no address, unless a trusted proxy sends one. On Windows, the server does not start
-    /// with this listener.
+    /// Creates a listener on a Unix socket.
+    ///
+    /// The server replaces a socket file that no process is listening on, and removes its own file when it stops.
+    /// Clients have no address unless a trusted proxy reports one. On Windows, a server with this listener fails to
+    /// start.
     #[must_use]
     pub fn unix(path: impl Into<PathBuf>) -> Self {
         Self::new(BindTarget::Unix { path: path.into(), mode: None })
@@ -59,8 +63,9 @@ impl Listener {
         Self { place, tls: None, http2: true, proxies: None, trust: None, exclusive_path: None }
     }
 
-    /// Sets the permissions of a Unix socket's file, such as `0o660`, before clients can connect. Default: the
-    /// process's umask decides. A TCP listener ignores this.
+    /// Sets the permissions of a Unix socket's file, such as `0o660`, before clients can connect.
+    ///
+    /// By default, the process's umask determines them. A TCP listener ignores this option.
     #[must_use]
     pub fn with_mode(mut self, bits: u32) -> Self {
         if let BindTarget::Unix { mode, .. } = &mut self.place {
@@ -75,41 +80,47 @@ impl Listener {
         Self { tls: Some(tls), ..self }
     }
 
-    /// Sets whether the listener accepts HTTP/2 in addition to HTTP/1.1. [`Config::http2`](crate::Config::http2) must
-    /// allow it, too. Default: yes.
+    /// Sets whether the listener accepts HTTP/2 in addition to HTTP/1.1.
+    ///
+    /// Default: `true`. HTTP/2 must also be enabled in [`Config::http2`](crate::Config::http2).
     #[must_use]
     pub fn with_http2(self, http2: bool) -> Self {
         Self { http2, ..self }
     }
 
-    /// Requires a header of the PROXY protocol (version 1 or 2) at the beginning of every connection, before TLS. Only
-    /// `proxies` may connect, because any other client could claim any address. On a Unix socket, the file's
-    /// permissions decide who may connect. After a `LOCAL` or `UNKNOWN` header, the client's address is that of the
-    /// proxy.
+    /// Requires a PROXY protocol header (version 1 or 2) at the start of every connection, before TLS.
+    ///
+    /// Only `proxies` can connect, because any other client could claim any address. On a Unix socket, the file's
+    /// permissions control who can connect. After a `LOCAL` or `UNKNOWN` header, the server uses the proxy's address as
+    /// the client's.
     #[must_use]
     pub fn with_proxy_protocol(self, proxies: impl IntoIterator<Item = Network>) -> Self {
         Self { proxies: Some(proxies.into_iter().collect()), ..self }
     }
 
-    /// Trusts the fields `X-Forwarded-For`, `-Proto` and `-Host` of requests from `proxies`, and ignores them in all
-    /// other requests. The proxies must set or delete all three fields. On a Unix socket every connection is trusted,
-    /// and `proxies` are the hops before it. The fields replace [`Request::peer_addr`](crate::mount::Request::peer_addr),
-    /// [`Request::scheme`](crate::mount::Request::scheme) and the request's `Host`, which is compared with the origin.
+    /// Trusts the `X-Forwarded-For`, `-Proto` and `-Host` headers in requests from `proxies`.
+    ///
+    /// The server ignores these headers in all other requests. Your proxies must set or remove all three. The headers
+    /// replace [`Request::peer_addr`](crate::mount::Request::peer_addr),
+    /// [`Request::scheme`](crate::mount::Request::scheme) and the `Host` that the origin is compared with.
+    ///
+    /// On a Unix socket, every connection is trusted, and `proxies` lists the hops that come before it.
     #[must_use]
     pub fn with_trusted_proxies(mut self, proxies: impl IntoIterator<Item = Network>) -> Self {
         self.trust.get_or_insert_default().networks = proxies.into_iter().collect();
         self
     }
 
-    /// Sets which fields the trusted proxies write. Default: [`ForwardedFields::XForwarded`].
+    /// Sets which headers the trusted proxies write. Default: [`ForwardedFields::XForwarded`].
     #[must_use]
     pub fn with_forwarded_fields(mut self, fields: ForwardedFields) -> Self {
         self.trust.get_or_insert_default().fields = fields;
         self
     }
 
-    /// Serves the mounts at and below `path`, such as `/api`, only on the listeners that have this option. On the
-    /// others, such a request goes to the application's service, as for any path without a mount.
+    /// Serves the mounts at and below `path`, such as `/api`, only on listeners that have this option.
+    ///
+    /// On other listeners, these requests go to your HTTP service, like requests for any path without a mount.
     #[must_use]
     pub fn with_exclusive_path(self, path: &str) -> Self {
         let path = format!("/{}", path.trim_start_matches('/'));
@@ -122,7 +133,7 @@ impl Listener {
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 
-    /// The path of the Unix socket; `None` for a TCP address.
+    /// Returns the path of the Unix socket, or `None` for a TCP address.
     #[must_use]
     pub fn unix_path(&self) -> Option<&Path> {
         match &self.place {
@@ -131,7 +142,7 @@ impl Listener {
         }
     }
 
-    /// The configured address, whose port may be 0.
+    /// Returns the configured address, whose port may be 0.
     #[must_use]
     pub fn address(&self) -> ListenAddress {
         match &self.place {
@@ -140,7 +151,7 @@ impl Listener {
         }
     }
 
-    /// Whether the listener serves TLS.
+    /// Returns whether the listener serves TLS.
     #[must_use]
     pub fn has_tls(&self) -> bool {
         self.tls.is_some()

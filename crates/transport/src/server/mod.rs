@@ -63,7 +63,7 @@ use crate::worker::workers::Workers;
 /// How many refused connections may stay open until their clients have read the refusal. Each takes a file descriptor.
 const MAX_TURNED_AWAY: usize = 64;
 
-/// Builds a server: add mounts, then call [`start`](Self::start).
+/// A builder for a plain WebSocket server. Add your paths, then call [`start`](Self::start).
 ///
 /// ```no_run
 /// use wingbeat_transport::{Config, Context, Handler, Message, Server, SocketOptions, not_found};
@@ -99,7 +99,7 @@ impl Default for Server {
 }
 
 impl Server {
-    /// A server without mounts.
+    /// Creates a server with no mounts.
     #[must_use]
     pub fn new(config: Config) -> Self {
         Self {
@@ -112,25 +112,30 @@ impl Server {
         }
     }
 
-    /// Answers requests for `path` with `mount`. The path must match exactly; a segment such as `:name` matches any one
-    /// segment.
+    /// Handles requests for `path` with `mount`.
+    ///
+    /// The path must match exactly, except that a parameter such as `:name` matches any single segment. If you write
+    /// axum's `{name}` instead, the server logs a warning on startup.
     #[must_use]
     pub fn mount(mut self, path: &str, mount: impl Mount) -> Self {
         self.mounts.push((path.to_owned(), AnyMount::Socket(Arc::new(mount))));
         self
     }
 
-    /// Reports everything that happens on all connections to `observer`. With an observer, the server decodes input
-    /// frame by frame and copies all output once. Without one, this costs nothing.
+    /// Reports everything that happens on all connections to `observer`.
+    ///
+    /// With an observer, the server decodes input frame by frame and copies all output once. A server without an
+    /// observer pays none of this cost.
     #[must_use]
     pub fn with_observer(self, observer: Arc<dyn Observer>) -> Self {
         Self { observer: Some(observer), ..self }
     }
 
-    /// Opens WebSockets at `path` with a [`Handler`](crate::Handler) for each. The server checks the handshake and the
-    /// origin, and then calls `open` with the request. `open` returns a handler, or an [`Accept`] to set header fields,
-    /// a subprotocol or options, too. To refuse the request, it returns any HTTP response; [`refuse`](crate::mount::refuse)
-    /// makes a simple one.
+    /// Serves WebSockets at `path`, with one [`Handler`](crate::Handler) per connection.
+    ///
+    /// The server checks the handshake and the origin, and then calls `open` with the request. To accept the client,
+    /// return a handler, or an [`Accept`] if you also want to set headers, a subprotocol or options. To reject the
+    /// client, return any HTTP response as the error. [`refuse`](crate::mount::refuse) creates a simple one.
     #[must_use]
     pub fn handler<A: Into<Accept>>(
         self,
@@ -142,8 +147,9 @@ impl Server {
         self.mount(path, RawMount { options: Arc::new(options), open })
     }
 
-    /// Like [`handler`](Self::handler), with an asynchronous `open`, which runs as a task. If it does not finish within
-    /// the [handshake timeout](Config::with_handshake_timeout), the server responds with 503.
+    /// Like [`handler`](Self::handler), but `open` is async and runs as a task.
+    ///
+    /// If `open` doesn't finish within the [handshake timeout](Config::with_handshake_timeout), the server returns 503.
     ///
     /// ```
     /// use wingbeat_transport::mount::{Request, StatusCode, refuse};
@@ -176,8 +182,7 @@ impl Server {
         self.mount(path, RawMount { options: Arc::new(options), open })
     }
 
-    /// Opens WebSockets at `path`, and runs `serve` as a task for each of them. If `serve` needs data from the request,
-    /// use [`handler`](Self::handler) with [`WebSocket::handler`].
+    /// Serves WebSockets at `path`, running `serve` as a task for each connection.
     ///
     /// ```
     /// use wingbeat_transport::{Server, SocketOptions};
@@ -188,6 +193,8 @@ impl Server {
     ///     }
     /// });
     /// ```
+    ///
+    /// If `serve` needs data from the request, use [`handler`](Self::handler) with [`WebSocket::handler`] instead.
     #[must_use]
     pub fn socket<F, Fut>(self, path: &str, options: SocketOptions, serve: F) -> Self
     where
@@ -202,15 +209,16 @@ impl Server {
         self.handler(path, options, accept)
     }
 
-    /// Binds the listeners, starts the workers, and returns. `http` serves all requests that are not for a mount.
+    /// Binds the listeners and starts the workers in the background. `http` serves every request that doesn't match a
+    /// mount.
     ///
-    /// Requests for mounts never reach `http`, so its tower layers (logging, authentication, timeouts) do not apply to
-    /// them. The mount must do such checks itself. If the layers must apply to WebSocket requests, use the extractor
-    /// `WebSocketUpgrade` in `http`, or run your own axum server and use [`attach`](Self::attach).
+    /// Requests for mounts never reach `http`, so its tower layers, such as logging, authentication and timeouts, don't
+    /// apply to them. If your layers need to see WebSocket handshakes, use the `WebSocketUpgrade` extractor in `http`,
+    /// or run your own axum server and call [`attach`](Self::attach).
     ///
     /// # Errors
-    /// An address cannot be bound, there are more than 64 listeners, a path cannot be mounted, or a worker cannot be
-    /// started.
+    /// Returns an error if an address can't be bound, there are more than 64 listeners, a path can't be mounted, or a
+    /// worker can't be started.
     pub fn start<S, B>(self, http: S) -> Result<Running, Error>
     where
         S: HttpService<B>,

@@ -43,10 +43,14 @@ impl fmt::Display for ListenAddress {
     }
 }
 
-/// A running server. Dropping this value does not stop it; call [`drain`](Self::drain) or [`shutdown`](Self::shutdown).
-/// Only the workers of [`into_service`](crate::Server::into_service) also end by themselves, with the application.
+/// A handle to a running server.
 ///
-/// The `Running` of the crate `wingbeat-channels` is this same type, which that crate re-exports.
+/// To stop the server, call [`drain_at_signal`](Self::drain_at_signal), [`drain`](Self::drain) or
+/// [`shutdown`](Self::shutdown). Dropping the handle doesn't stop a server that has its own listeners. If Wingbeat runs
+/// inside your own server, the workers also [stop on their own](crate::Server::into_service) once your application is
+/// done with them.
+///
+/// `wingbeat-channels` re-exports this type.
 #[derive(Debug)]
 pub struct Running {
     pub(crate) local_addrs: Vec<SocketAddr>,
@@ -59,20 +63,21 @@ pub struct Running {
 }
 
 impl Running {
-    /// The first TCP address that the server listens on; `0.0.0.0:0` if there is none.
+    /// Returns the first TCP address that the server listens on, or `0.0.0.0:0` if there is none.
     #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
         self.local_addrs.first().copied().unwrap_or_else(|| SocketAddr::from(([0, 0, 0, 0], 0)))
     }
 
-    /// The TCP addresses that the server listens on, in the order of its [listeners](crate::Config::with_listener).
+    /// Returns the TCP addresses that the server listens on, in the order of its
+    /// [listeners](crate::Config::with_listener).
     #[must_use]
     pub fn local_addrs(&self) -> &[SocketAddr] {
         &self.local_addrs
     }
 
-    /// All addresses that the server listens on, including Unix sockets, in the order of
-    /// its [listeners](crate::Config::with_listener).
+    /// Returns all addresses that the server listens on, including Unix sockets, in the order of its
+    /// [listeners](crate::Config::with_listener).
     #[must_use]
     pub fn addresses(&self) -> Vec<ListenAddress> {
         let mut local_addrs = self.local_addrs.iter();
@@ -83,11 +88,13 @@ impl Running {
         self.server.listeners.iter().filter_map(address).collect()
     }
 
-    /// Reads the certificate and key files of all listeners again. New connections use the new certificates; open
-    /// connections do not change.
+    /// Reloads the certificate and key files of all listeners.
+    ///
+    /// New connections use the new certificates. Open connections aren't affected.
     ///
     /// # Errors
-    /// The first certificate or key that cannot be used. That listener and all after it keep their old certificates.
+    /// Returns an error for the first certificate or key that can't be used. That listener and all later ones keep
+    /// their old certificates.
     pub fn reload_tls(&self) -> Result<(), TlsError> {
         for tls in self.server.listeners.iter().filter_map(|listener| listener.tls.as_ref()) {
             tls.reload()?;
@@ -95,7 +102,7 @@ impl Running {
         Ok(())
     }
 
-    /// The workers of the server.
+    /// Returns the server's workers.
     #[must_use]
     pub fn workers(&self) -> &Workers {
         &self.workers
@@ -107,48 +114,62 @@ impl Running {
         self.server.workers.stats()
     }
 
-    /// The number of connections that count towards [`Config::max_connections`](crate::Config::max_connections) now.
-    /// HTTP connections count, too, and so does each WebSocket over HTTP/2.
+    /// Returns the number of connections that currently count toward
+    /// [`Config::max_connections`](crate::Config::max_connections).
+    ///
+    /// This includes HTTP connections, and each WebSocket over HTTP/2.
     #[must_use]
     pub fn connections(&self) -> usize {
         self.server.quota.taken()
     }
 
-    /// Stops accepting, closes all connections with `code` and `reason`, and waits for at most `within` until they and
-    /// all [tasks](crate::workers::TaskGuard) have ended. Then it drops the remaining connections and tasks. If you drop the
-    /// future after it was polled, the server still shuts down. As in a [drain](Self::drain), sending the last
-    /// broadcasts to a broker may take 1 s more.
+    /// Stops accepting connections, closes all open ones immediately, and stops the server.
+    ///
+    /// Clients receive `code` and `reason`. The server waits up to `within` for connections and
+    /// [tasks](crate::workers::TaskGuard) to finish, and then drops the rest. As in a [drain](Self::drain), sending the
+    /// last broadcasts to a broker can take 1 s longer.
+    ///
+    /// If you drop the future after polling it, the server still shuts down.
     pub async fn shutdown(mut self, code: CloseCode, reason: &str, within: Duration) {
         self.release_runtimes();
         self.order(within, |server| server.begin_shutdown(code, reason, within));
         self.wait().await;
     }
 
-    /// Stops accepting, closes the connections in batches with the code in `drain`, waits until the peers have
-    /// answered and all [tasks](crate::workers::TaskGuard) have finished, and ends the workers. Messages that were sent before a
-    /// Close are written before it. Requests that a mount has not decided yet are answered with 503; requests that
-    /// hyper serves are completed, except for responses that wait for a subscription to a topic. Connections without a
-    /// request are dropped last.
+    /// Shuts the server down gracefully.
     ///
-    /// Connections that already wait to be accepted are accepted, served, and closed like the others. A connection that
-    /// arrives between the last accept and the end of the listener is reset, unless Linux is configured to pass it to
-    /// another server on the same port ([`Config::shared_port`](crate::Config::shared_port),
-    /// `net.ipv4.tcp_migrate_req=1`).
+    /// The server stops accepting connections and closes the open ones in batches, with the code set in `drain`.
+    /// Messages sent before a Close frame are written first. Once the clients have answered and all
+    /// [tasks](crate::workers::TaskGuard) have finished, the workers stop.
     ///
-    /// If the server is a channel endpoint with an adapter, a drain or shutdown ends by waiting until the broker has
-    /// the last broadcasts. It waits for the rest of its time, but for up to 1 s even if no time is left.
+    /// If you drop the future after polling it, the drain continues. You can then call [`shutdown`](Self::shutdown) to
+    /// close the remaining connections immediately.
     ///
-    /// If you drop the future after it was polled, the server continues to drain. [`shutdown`](Self::shutdown) then
-    /// closes the remaining connections at once.
+    /// # Requests in progress
+    ///
+    /// - A request that a mount hasn't accepted or rejected yet gets a 503.
+    /// - Other HTTP requests run to completion, except for responses that are waiting on a subscription to a topic.
+    /// - Connections that haven't sent a request are dropped last.
+    /// - Connections in the listen backlog are accepted, served and closed like the others.
+    /// - A connection that arrives just before the listener closes is reset, unless Linux passes it to another server
+    ///   on the same port. That requires [`Config::shared_port`](crate::Config::shared_port) and
+    ///   `net.ipv4.tcp_migrate_req=1`.
+    ///
+    /// # Last broadcasts
+    ///
+    /// On a channel endpoint with an adapter, a drain or shutdown ends by waiting for the broker to receive the last
+    /// broadcasts. It waits for the rest of the timeout, or for up to 1 s if no time is left.
     pub async fn drain(&mut self, drain: Drain) {
         self.release_runtimes();
         self.order(drain.within, |server| server.begin_drain(drain));
         self.wait().await;
     }
 
-    /// Stops accepting, closes the connections evenly over `time` instead of in batches, and then
-    /// [drains](Self::drain). Use it if the other servers cannot take all reconnecting clients within a few seconds.
-    /// The server ends at most [`drain.within()`](Drain::within) after `time`, including its last broadcasts.
+    /// Stops accepting connections, closes the open ones evenly over `time`, and then [drains](Self::drain).
+    ///
+    /// Use this method if your other servers can't absorb all the reconnecting clients within a few seconds. The server
+    /// stops at most [`drain.within()`](Drain::within) after `time` has passed, including the wait for its last
+    /// broadcasts.
     pub async fn drain_over(&mut self, time: Duration, drain: Drain) {
         if time.is_zero() {
             return self.drain(drain).await;
@@ -158,16 +179,7 @@ impl Running {
         self.wait().await;
     }
 
-    /// Returns a future that waits for `trigger`, and then [drains](Self::drain) the server. If a worker is blocked,
-    /// the future stops waiting for it 2 s after the drain's deadline. If you drop the future, a drain that has begun
-    /// continues, and none begins later.
-    ///
-    /// With [`into_service`](crate::Server::into_service), the sockets that your callbacks have opened, and the tasks
-    /// that they have started with `tokio::spawn`, keep working after this drain, until your own runtime ends. If
-    /// Wingbeat listens, they end with the drain.
-    ///
-    /// The drain closes quiet connections at once. So if your callbacks say goodbye in a shutdown of your own, let
-    /// `trigger` cancel your token, and then await them with a timeout. Otherwise their last sends fail.
+    /// Waits for `trigger` to complete, and then [drains](Self::drain) the server.
     ///
     /// ```no_run
     /// use tokio::{net::TcpListener, sync::oneshot};
@@ -181,6 +193,17 @@ impl Running {
     ///     Ok(())
     /// }
     /// ```
+    ///
+    /// The drain closes idle connections immediately. If your callbacks send a goodbye message as part of your own
+    /// shutdown logic, have `trigger` cancel your token and then wait for the callbacks, with a timeout. Otherwise,
+    /// their last sends fail.
+    ///
+    /// With [`into_service`](crate::Server::into_service) or `attach`, network sockets and `tokio::spawn` tasks created
+    /// by your callbacks keep working after the drain, until your runtime shuts down. With the built-in server, they
+    /// end with the drain.
+    ///
+    /// If a worker is blocked, the future stops waiting for it 2 s after the drain times out. If you drop the future, a
+    /// drain that has already started continues, but a new one won't start.
     pub async fn drain_at(mut self, trigger: impl Future<Output = ()> + Send + 'static, drain: Drain) {
         tokio::select! {
             () = trigger => {}
@@ -195,11 +218,7 @@ impl Running {
         wait_for_workers(within, self.wait()).await;
     }
 
-    /// Catches Ctrl-C and SIGTERM ([`Signal`]) from now on, and returns the future of [`drain_at`](Self::drain_at) for
-    /// the first of them.
-    ///
-    /// A second signal during the drain closes the remaining connections at once, and ends the sockets and tasks of
-    /// your callbacks. If a worker is blocked, the future stops waiting for it 2 s after that signal.
+    /// Returns a future that waits for Ctrl-C or SIGTERM and then drains the server, like [`drain_at`](Self::drain_at).
     ///
     /// ```no_run
     /// use wingbeat_transport::{Config, Drain, Error, Server, not_found};
@@ -211,11 +230,15 @@ impl Running {
     /// # }
     /// ```
     ///
+    /// The [signals](Signal) are caught as soon as you call this method. A second signal during the drain closes the
+    /// remaining connections immediately and ends the network sockets and tasks created by your callbacks. If a worker
+    /// is blocked, the future stops waiting for it 2 s after that signal.
+    ///
     /// # Errors
-    /// The operating system refuses a handler for the signals.
+    /// Returns an error if the signal handlers can't be installed.
     ///
     /// # Panics
-    /// On Unix, outside of a tokio runtime with IO.
+    /// On Unix, panics if called outside a tokio runtime with IO enabled.
     pub fn drain_at_signal(self, drain: Drain) -> Result<impl Future<Output = ()> + Send, Error> {
         let mut signals = Signals::new([Signal::Interrupt, Signal::Terminate]).map_err(Error::Signals)?;
         Ok(async move {
@@ -243,8 +266,9 @@ impl Running {
         })
     }
 
-    /// Waits until all workers have ended. They end only when the server is drained. A worker that fails ends the
-    /// process with status 1. Cancel-safe.
+    /// Waits until all workers have stopped, which happens only when the server is drained.
+    ///
+    /// If a worker fails, the process exits with status 1. This method is cancel-safe.
     pub async fn wait(&mut self) {
         // Workers never send a message. The channel closes when the last worker ends.
         let _ = self.all_done.recv().await;

@@ -16,15 +16,29 @@ use rustls::server::ProducesTickets;
 use validity::Validity;
 use wingbeat_base::pem;
 
-/// The certificate and key of a listener. All clones share them, so [`reload`](Self::reload) on one clone changes all.
+/// A listener's TLS certificate and private key.
 ///
-/// Supports TLS 1.2 and 1.3, with rustls. An idle connection takes 3.8 KB with TLS. The server buffers at most 80 KiB
-/// of input and 33 KiB of output for it.
+/// All clones share them, so calling [`reload`](Self::reload) on one clone updates the others.
 ///
-/// The server uses the [crypto provider](rustls::crypto::CryptoProvider::install_default) that the process has
-/// installed when the certificate is loaded. Without one, it uses the one that the `aws-lc-rs` or `ring` feature
-/// selects. Clients resume sessions with tickets, which take no memory on the server. An installed provider cannot make
-/// tickets, so they need one of these features; [`from_rustls`](Self::from_rustls) lets you choose.
+/// The server supports TLS 1.2 and 1.3 through rustls. An idle TLS connection uses 3.8 KB, and the server buffers at
+/// most 80 KiB of input and 33 KiB of output for it.
+///
+/// # Crypto provider
+///
+/// The server uses the [crypto provider](rustls::crypto::CryptoProvider::install_default) that is installed when the
+/// certificate is loaded. If there is none, it uses the one selected by the `aws-lc-rs` or `ring` feature.
+///
+/// # Session resumption
+///
+/// Clients resume sessions with tickets, which use no memory on the server. An installed provider can't encrypt
+/// tickets, so the server uses the provider of its Cargo feature for them. Without either feature, the server keeps a
+/// small session cache instead. To change this, use [`from_rustls`](Self::from_rustls).
+///
+/// # Key exchange
+///
+/// The server chooses X25519MLKEM768 if both sides support it. Otherwise, it takes the client's first choice among
+/// X25519, P-256 and P-384. Browsers and most other clients send a key for that choice in their first message, so the
+/// handshake needs no extra round trip.
 #[derive(Clone)]
 pub struct TlsConfig {
     inner: Arc<SharedTls>,
@@ -52,14 +66,17 @@ struct LoadedTls {
 }
 
 impl TlsConfig {
-    /// Reads two PEM files: the certificate chain, which begins with the server's own certificate, and the private key
-    /// (PKCS #8, PKCS #1 or SEC1). [`reload`](Self::reload) reads them again.
+    /// Loads a certificate chain and its private key from PEM files.
     ///
-    /// Both paths may name the same file. A file may be UTF-8 or UTF-16, and its line ends may be CRLF, missing, or
-    /// written as `\n`. The key must not be encrypted. No error shows a part of a file.
+    /// The chain must start with the server's own certificate. The key can be PKCS #8, PKCS #1 or SEC1, and must not be
+    /// encrypted. To read the files again later, call [`reload`](Self::reload).
+    ///
+    /// Both paths can point to the same file. A file can be UTF-8 or UTF-16, and its line endings can be CRLF, missing,
+    /// or written as a literal `\n`. Errors never include a file's contents.
     ///
     /// # Errors
-    /// A file cannot be read, does not contain the expected PEM, or the key does not match the certificate.
+    /// Returns an error if a file can't be read or doesn't contain the expected PEM data, or if the key doesn't match
+    /// the certificate.
     pub fn from_pem_files(certificates: impl AsRef<Path>, key: impl AsRef<Path>) -> Result<Self, TlsError> {
         let files =
             PemFiles { certificates: certificates.as_ref().into(), key: key.as_ref().into(), tickets: tickets()? };
@@ -67,19 +84,24 @@ impl TlsConfig {
         Ok(Self::new(Some(files), current))
     }
 
-    /// Parses PEM text: the certificate chain, and its private key.
+    /// Loads a certificate chain and its private key from PEM text.
     ///
     /// # Errors
-    /// As [`from_pem_files`](Self::from_pem_files).
+    /// Returns the same errors as [`from_pem_files`](Self::from_pem_files).
     pub fn from_pem(certificates: &[u8], key: &[u8]) -> Result<Self, TlsError> {
         let chain = Pem { place: "the certificates", text: certificates };
         LoadedTls::from_pem(chain, Pem { place: "the key", text: key }, tickets()?)
             .map(|current| Self::new(None, current))
     }
 
-    /// Uses your own rustls configuration, for example to check client certificates or to choose the certificate by
-    /// host name. If it sets protocols (ALPN), the server does not change them. Otherwise the server offers `http/1.1`,
-    /// and `h2` if the listener accepts HTTP/2.
+    /// Uses your own rustls configuration, for example to verify client certificates or to choose a certificate by host
+    /// name.
+    ///
+    /// If the configuration sets ALPN protocols, the server leaves them unchanged. Otherwise, it offers `http/1.1`,
+    /// plus `h2` if the listener accepts HTTP/2.
+    ///
+    /// The key exchange follows the rules of rustls, which prefers P-384 to X25519. Most clients without X25519MLKEM768
+    /// then need a second round trip, unless you remove P-384 from the provider's `kx_groups`.
     #[must_use]
     pub fn from_rustls(config: ServerConfig) -> Self {
         Self::new(None, LoadedTls::new(config))
@@ -89,12 +111,15 @@ impl TlsConfig {
         Self { inner: Arc::new(SharedTls { files, current: RwLock::new(current) }) }
     }
 
-    /// Reads the files again, for new connections. Returns `false` if this configuration does not come from files.
-    /// Logs a warning if the chain has become shorter.
+    /// Reloads the certificate and key files for new connections.
+    ///
+    /// Returns `false` if this configuration wasn't loaded from files. Logs a warning if the new chain is shorter than
+    /// the old one.
     ///
     /// # Errors
-    /// As [`from_pem_files`](Self::from_pem_files), and if the new certificate has expired or is not valid yet while
-    /// the old one is valid. The old certificate and key stay in use.
+    /// Returns the same errors as [`from_pem_files`](Self::from_pem_files). Also returns an error if the old
+    /// certificate is still valid but the new one has expired or isn't valid yet. After an error, the old certificate
+    /// and key stay in use.
     pub fn reload(&self) -> Result<bool, TlsError> {
         let Some(files) = &self.inner.files else { return Ok(false) };
         let new = files.load()?;
@@ -144,8 +169,9 @@ impl TlsConfig {
         }
     }
 
-    /// The rustls configuration for a new connection, if you accept TLS connections yourself. `offers_http2` adds `h2`
-    /// to the protocols (ALPN).
+    /// Returns the rustls configuration for a new connection, in case you accept TLS connections yourself.
+    ///
+    /// `offers_http2` adds `h2` to the ALPN protocols.
     ///
     /// Keep its certificate resolver, which also selects the key exchange. For a resolver of your own, build a new
     /// configuration and pass it to [`from_rustls`](Self::from_rustls).
@@ -218,7 +244,7 @@ impl fmt::Debug for TlsConfig {
     }
 }
 
-/// The certificate or key cannot be used.
+/// The error returned when a certificate or key can't be used.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum TlsError {
@@ -233,7 +259,7 @@ pub enum TlsError {
     /// A file or text is not valid PEM, or contains no private key.
     #[error("{place}: {}", explain(source))]
     Pem {
-        /// The path of the file, or which text was given.
+        /// The file's path, or a description of the PEM text.
         place: String,
         /// What is wrong with the file or text.
         source: PemError,
@@ -241,13 +267,13 @@ pub enum TlsError {
     /// The file or text for the certificate chain contains no certificate.
     #[error("{place}: there is no certificate in it")]
     NoCertificate {
-        /// The path of the file, or which text was given.
+        /// The file's path, or a description of the PEM text.
         place: String,
     },
     /// The key does not match the certificate, one of them is of an unsupported kind, or there is no crypto provider.
     #[error("the certificate cannot be used: {}", why_unusable(.0))]
     Unusable(#[source] rustls::Error),
-    /// A reload has found a certificate that has expired, or is not valid yet.
+    /// A reload found a certificate that has expired or isn't valid yet.
     #[error("{}: expected a certificate that is valid now, found one that {fault}", name(path))]
     #[non_exhaustive]
     OutOfDate {

@@ -22,7 +22,8 @@ pub(crate) use self::state::Transfer;
 pub use self::stream::MemoryStream;
 use crate::stream::memory_limits::MemoryLimits;
 
-/// Creates an in-memory connection: the end for [`Workers::open`](crate::workers::Workers::open), and its client.
+/// Creates an in-memory connection, and returns the stream for [`Workers::open`](crate::workers::Workers::open) and its
+/// client.
 ///
 /// ```
 /// # use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! The limits of an in-memory connection.
 
-/// How much may be queued in an in-memory connection, in each direction.
+/// Limits on how much an in-memory connection can queue in each direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryLimits {
     pub(crate) max_bytes: usize,
@@ -21,8 +21,10 @@ impl MemoryLimits {
         ///
         /// The last write of the worker may exceed `max_bytes` by up to 16 KiB, or by the message that it completes.
         fn with_max_waiting(max_bytes: usize, max_messages: usize);
-        /// Sets the number of bytes from the client that may wait for the worker. The last message may exceed this by
-        /// any size. Default: 64 KiB. Beyond it: [`SendError::NoRoom`](crate::SendError::NoRoom).
+        /// Sets how many bytes from the client can wait for the worker.
+        ///
+        /// Default: 64 KiB. The last message can exceed the limit by any amount. After that, sending fails with
+        /// [`SendError::NoRoom`](crate::SendError::NoRoom).
         fn with_max_unread_bytes(max_unread_bytes: usize);
     }
 }

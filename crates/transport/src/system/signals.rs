@@ -6,14 +6,16 @@ use std::task::Poll;
 
 use super::this::{SignalSource, signal_sources};
 
-/// A request of the operating system to this process.
+/// A signal from the operating system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Signal {
-    /// The user has pressed Ctrl-C: SIGINT.
+    /// SIGINT, sent when the user presses Ctrl-C.
     Interrupt,
-    /// The process must end: SIGTERM. On Windows: Ctrl-Break, the console is closed, or the system shuts down. After
-    /// the last two, Windows ends the process within about 5 s.
+    /// SIGTERM, which asks the process to exit.
+    ///
+    /// On Windows, this is Ctrl-Break, closing the console, or a system shutdown. After the last two, Windows
+    /// terminates the process within about 5 s.
     Terminate,
     /// SIGHUP, which asks a server to read its files again. Windows has no such signal.
     Hangup,
@@ -37,14 +39,16 @@ pub struct Signals {
 }
 
 impl Signals {
-    /// Catches `signals` from now on, so that they do not end the process. Keep the value until the work is done: after
-    /// it is dropped, Unix ignores these signals, and on Windows they end the process again.
+    /// Starts catching `signals`, so that they no longer terminate the process.
+    ///
+    /// Keep the returned value until your work is done. After you drop it, these signals are ignored on Unix, and
+    /// terminate the process again on Windows.
     ///
     /// # Errors
-    /// The operating system refuses a handler.
+    /// Returns an error if a signal handler can't be installed.
     ///
     /// # Panics
-    /// On Unix, outside of a tokio runtime with IO.
+    /// On Unix, panics if called outside a tokio runtime with IO enabled.
     pub fn new(signals: impl IntoIterator<Item = Signal>) -> io::Result<Self> {
         let mut sources = Vec::new();
         for signal in signals {
@@ -53,7 +57,7 @@ impl Signals {
         Ok(Self { sources })
     }
 
-    /// Waits for the next signal. Cancel-safe.
+    /// Waits for the next signal. This method is cancel-safe.
     pub async fn recv(&mut self) -> Signal {
         poll_fn(|cx| {
             for (signal, source) in &mut self.sources {

@@ -8,8 +8,10 @@ use std::task::Poll;
 
 use crate::worker::own_task::OwnTask;
 
-/// Stands for one unfinished task; see [`Workers::task_guard`](crate::workers::Workers::task_guard). A drain or shutdown waits,
-/// within its time, until the guard and all its clones are dropped.
+/// A guard that makes a drain or shutdown wait for an unfinished task.
+///
+/// The server waits until the guard and all its clones are dropped, or until the drain times out. To get a guard, call
+/// [`Workers::task_guard`](crate::workers::Workers::task_guard).
 #[derive(Clone, Debug)]
 #[must_use = "the server waits only while the guard exists"]
 pub struct TaskGuard(Arc<CountedTask>);
@@ -32,12 +34,13 @@ impl TaskGuard {
         Self(Arc::new(CountedTask(tasks.clone())))
     }
 
-    /// Runs `task` on the current tokio runtime, and keeps the guard until it has finished. If the time of the shutdown
-    /// is over before that, the task is cancelled at its `await`. If the server has ended already, nothing waits for
-    /// the task, and a warning says so.
+    /// Spawns `task` on the current tokio runtime, and holds the guard until it finishes.
+    ///
+    /// If the shutdown times out first, the task is canceled at its current `await`. If the server has already stopped,
+    /// nothing waits for the task, and a warning is logged.
     ///
     /// # Panics
-    /// Outside of a tokio runtime.
+    /// Panics if called outside a tokio runtime.
     pub fn spawn(self, task: impl Future<Output = ()> + Send + 'static) {
         let is_late = self.is_cancelled();
         if is_late {

@@ -50,7 +50,9 @@ const STORES_PER_WRITE: usize = 32;
 /// loads these connections from memory in parallel, which it cannot do across a system call.
 const WRITES_PER_GROUP: usize = 16;
 
-/// A worker during a turn, in which it handles input, commands and deadlines.
+/// Gives access to a worker and its connections during a *turn*, one iteration of the worker's loop.
+///
+/// In each turn, the worker handles input, commands and timeouts.
 pub struct Turn {
     pub(crate) slots: Slab<ConnectionSlot>,
     /// The state that the connections share.
@@ -79,20 +81,22 @@ pub(crate) struct ConnectionSlot {
 
 /// Methods for the worker as a whole: its id and its local state.
 impl Turn {
-    /// The worker's id.
+    /// Returns the worker's ID.
     #[must_use]
     pub fn worker(&self) -> WorkerId {
         self.state.worker
     }
 
-    /// All workers of the server.
+    /// Returns all workers of the server.
     #[must_use]
     pub fn workers(&self) -> &Workers {
         &self.workers
     }
 
-    /// Returns the worker's own value of type `T`. It is created when this is first called, and exists as long as the
-    /// worker. Only the worker's thread uses it, so it can be changed with a `RefCell`, without a lock.
+    /// Returns this worker's own value of type `T`, creating it on first use.
+    ///
+    /// The value lives as long as the worker. Only the worker's thread uses it, so you can mutate it through a
+    /// `RefCell` without a lock.
     pub fn local<T: Default + 'static>(&mut self) -> Rc<T> {
         let found = self.locals.iter().rfind(|(id, _)| *id == TypeId::of::<T>());
         let Some((_, local)) = found else { return self.add_local() };
@@ -107,8 +111,9 @@ impl Turn {
         local
     }
 
-    /// Sends a value to the handler of a connection of this worker. After the current callback,
-    /// [`Handler::handle_info`] gets it.
+    /// Sends a value to the handler of a connection on this worker.
+    ///
+    /// [`Handler::handle_info`] receives it after the current callback returns.
     pub fn info(&mut self, id: ConnectionId, info: Info) {
         self.deferred_commands.push_back(Command::Info { to: id, info });
     }
@@ -116,17 +121,15 @@ impl Turn {
 
 /// Methods that act on connections of this worker, by their ids.
 impl Turn {
-    /// Sends a message to a connection of this worker. Returns `false` if it was not sent, because the connection is
-    /// closed, or because its output queue is full, see [`WhenFull`](crate::options::WhenFull).
+    /// Sends a message to a connection on this worker.
+    ///
+    /// Returns `false` if the message wasn't sent because the connection is closed or its [output queue is
+    /// full](crate::options::WhenFull).
     pub fn send_to(&mut self, id: ConnectionId, message: &EncodedMessage) -> bool {
         self.send_many([id], message) == 1
     }
 
-    /// Sends a message to many connections of this worker. Returns the number of connections that have accepted it.
-    /// Closed connections do not count, nor those for which the message was dropped, see [`WhenFull`](crate::options::WhenFull).
-    /// The frame is copied only once. Each connection usually gets a single write at the end of the turn, with
-    /// everything else that is sent to it. Connections that have negotiated compression share a compressed frame in the
-    /// same way.
+    /// Sends a message to many connections on this worker, and returns how many accepted it.
     ///
     /// ```
     /// use wingbeat_transport::workers::{ConnectionId, Turn};
@@ -137,6 +140,11 @@ impl Turn {
     ///     turn.send_many(members.iter().copied(), &message);
     /// }
     /// ```
+    ///
+    /// The count excludes closed connections and those for which the message was [dropped](crate::options::WhenFull).
+    ///
+    /// The frame is copied only once, and connections that use compression share a compressed frame in the same way.
+    /// Each connection usually gets a single write at the end of the turn, which includes everything else sent to it.
     pub fn send_many(&mut self, ids: impl IntoIterator<Item = ConnectionId>, message: &EncodedMessage) -> usize {
         self.prepare();
         let mut corked = CorkedFrames::default();
@@ -148,26 +156,26 @@ impl Turn {
         sent
     }
 
-    /// Sends a Ping to a connection of this worker.
+    /// Sends a Ping to a connection on this worker.
     ///
     /// # Errors
-    /// [`SendError::ControlTooLong`] if `payload` is longer than 125 bytes, [`SendError::Closed`] if the connection is
-    /// closed or gone.
+    /// Returns [`SendError::ControlTooLong`] if `payload` is longer than 125 bytes, or [`SendError::Closed`] if the
+    /// connection is closed or no longer exists.
     pub fn ping(&mut self, id: ConnectionId, payload: &[u8]) -> Result<(), SendError> {
         self.prepare();
         self.find(id).ok_or(SendError::Closed)?.send_control(Opcode::Ping, payload)
     }
 
-    /// Sends an unsolicited Pong to a connection of this worker.
+    /// Sends an unsolicited Pong to a connection on this worker.
     ///
     /// # Errors
-    /// As [`ping`](Self::ping).
+    /// Returns the same errors as [`ping`](Self::ping).
     pub fn pong(&mut self, id: ConnectionId, payload: &[u8]) -> Result<(), SendError> {
         self.prepare();
         self.find(id).ok_or(SendError::Closed)?.send_control(Opcode::Pong, payload)
     }
 
-    /// Starts the closing handshake of a connection of this worker.
+    /// Starts the closing handshake of a connection on this worker.
     pub fn close(&mut self, id: ConnectionId, code: CloseCode, reason: &str) {
         self.apply_commands();
         if let Some(mut connection) = self.find(id) {
@@ -175,13 +183,14 @@ impl Turn {
         }
     }
 
-    /// Whether a connection of this worker is congested, see [`Context::is_congested`](crate::Context::is_congested).
-    /// Returns `false` if the connection has ended.
+    /// Returns whether a connection on this worker is [congested](crate::Context::is_congested), or `false` if it has
+    /// ended.
     pub fn is_congested(&mut self, id: ConnectionId) -> bool {
         self.find(id).is_some_and(|mut connection| connection.is_congested())
     }
 
-    /// The number of bytes in the output queue of a connection of this worker; `None` if the connection has ended.
+    /// Returns the number of bytes in the output queue of a connection on this worker, or `None` if the connection has
+    /// ended.
     #[must_use]
     pub fn waiting_bytes(&self, id: ConnectionId) -> Option<usize> {
         let connection = &self.slots.get(id.index as usize)?.connection;

@@ -15,10 +15,11 @@ use crate::worker::inbox::Inbox;
 use crate::worker::task_guard::{TaskCounts, TaskGuard};
 use crate::worker::turn::Turn;
 
-/// All workers of a server, for any thread. Cloning is cheap.
+/// A handle to all of a server's workers, usable from any thread. Cloning is cheap.
 ///
-/// A clone from [`Running`](crate::Running) or [`Mounted`](crate::service::Mounted) keeps the workers of
-/// [`into_service`](crate::Server::into_service) running. A clone that a callback has taken from its arguments does not.
+/// If Wingbeat runs [inside your own server](crate::Server::into_service), a clone from [`Running`](crate::Running) or
+/// [`Mounted`](crate::service::Mounted) keeps the workers running. A clone that a callback takes from its arguments
+/// doesn't.
 #[derive(Clone, Debug)]
 pub struct Workers {
     inboxes: Arc<[Inbox]>,
@@ -68,14 +69,14 @@ impl Workers {
         &self.quota
     }
 
-    /// The number of workers, at least one.
+    /// Returns the number of workers, at least one.
     #[must_use]
     #[allow(clippy::len_without_is_empty)]
     pub fn len(&self) -> usize {
         self.inboxes.len()
     }
 
-    /// The statistics of all workers together. They are at most 0.1 s old.
+    /// Returns the statistics summed over all workers. The values are at most 100 ms old.
     #[must_use]
     pub fn stats(&self) -> Stats {
         let mut sum = Stats::default();
@@ -85,14 +86,16 @@ impl Workers {
         sum
     }
 
-    /// Whether a callback or a task has blocked a worker for 5 s, and still does. All clients of that worker wait. A
-    /// liveness probe should fail in this case, because only a restart ends a deadlock.
+    /// Returns whether a callback or task has been blocking a worker for at least 5 s.
+    ///
+    /// All of that worker's clients are stalled. A liveness probe should fail in this case, because only a restart
+    /// resolves a deadlock.
     #[must_use]
     pub fn is_any_stuck(&self) -> bool {
         self.inboxes.iter().any(|inbox| inbox.observed().is_stuck())
     }
 
-    /// The ids of the workers.
+    /// Returns the IDs of the workers.
     pub fn ids(&self) -> impl Iterator<Item = WorkerId> + use<> {
         (0..self.inboxes.len() as u16).map(WorkerId)
     }
@@ -107,14 +110,17 @@ impl Workers {
         ConnectionHandle { id, inbox: self.inbox(id.worker).clone() }
     }
 
-    /// Returns a guard for a task of `worker`. All workers keep running until no guard is left, or the time of the
-    /// drain or shutdown is over.
+    /// Returns a guard that makes a drain or shutdown wait for a task on `worker`.
+    ///
+    /// All workers keep running until every guard is dropped or the drain times out.
     pub fn task_guard(&self, worker: WorkerId) -> TaskGuard {
         TaskGuard::new(self.inbox(worker).tasks())
     }
 
-    /// Waits until a drain or shutdown has ended all WebSockets. A task that loops while it holds a
-    /// [guard](Self::task_guard) should finish when this returns. Cancel-safe.
+    /// Waits until a drain or shutdown has closed all WebSockets.
+    ///
+    /// A task that runs in a loop while holding a [guard](Self::task_guard) should finish when this method returns.
+    /// This method is cancel-safe.
     pub async fn closed(&self) {
         // This cannot fail: `self` keeps the sender.
         let _ = self.closing.subscribe().wait_for(|closing| closing.serving == 0).await;
@@ -140,19 +146,21 @@ impl Workers {
         self.closing.borrow().serving == 0 && TaskCounts::unfinished(&self.inboxes, |inbox| inbox.tasks()) == 0
     }
 
-    /// Runs `job` on the thread of `worker`: right after the current callback if this is called in that worker, else
-    /// when the worker reads its inbox.
+    /// Runs `job` on the given worker's thread.
+    ///
+    /// If you call this from that worker, the job runs right after the current callback. Otherwise, it runs when the
+    /// worker reads its inbox.
     ///
     /// # Errors
-    /// [`SendError::Busy`] if the worker's inbox is full, [`SendError::Closed`] if the worker has ended.
+    /// Returns [`SendError::Busy`] if the worker's inbox is full, or [`SendError::Closed`] if the worker has stopped.
     pub fn run(&self, worker: WorkerId, job: impl FnOnce(&mut Turn) + Send + 'static) -> Result<(), SendError> {
         self.inbox(worker).post(Command::Run(Box::new(job)))
     }
 
-    /// Runs `job` on every worker, as [`run`](Self::run) does on one.
+    /// Like [`run`](Self::run), but runs `job` on every worker.
     ///
     /// # Errors
-    /// The first error, after every worker was tried.
+    /// Tries every worker, and then returns the first error.
     pub fn run_everywhere(&self, job: impl Fn(&mut Turn) + Send + Sync + 'static) -> Result<(), SendError> {
         let job = Arc::new(job);
         let mut result = Ok(());

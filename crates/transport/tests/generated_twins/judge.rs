@@ -59,7 +59,9 @@ fn drain_time(plan: &Plan) -> Option<Duration> {
 /// Returns `applies`. The manual must name this difference from axum.
 fn is_excepted(row: &str, applies: bool) -> bool {
     let (_, differences) = PAGE.split_once("## What behaves differently").expect("the heading");
-    assert!(differences.contains(&format!("\n| {row} |")), "the manual lacks the row: {row}");
+    let start = format!("| {row} |");
+    let has_row = differences.lines().any(|line| line.trim_start_matches("/// ").starts_with(&start));
+    assert!(has_row, "the manual lacks the row: {row}");
     applies
 }
 

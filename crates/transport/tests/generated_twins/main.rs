@@ -1,5 +1,5 @@
 //! One program runs on axum's WebSockets and on Wingbeat's, and follows a plan that a seed chooses. axum is the judge:
-//! Wingbeat may do worse only where a row of `coming-from-axum.md` says so.
+//! Wingbeat may do worse only where a row in `coming-from-axum.md` or in the docs of `AxumSocket` says so.
 //!
 //! Server and clients share one thread and its paused clock, and talk over real sockets. Other threads take turns with
 //! that one; see `threads.rs`. This is a program of its own, because some plans send it a signal.
@@ -27,7 +27,11 @@ use wingbeat_testkit::link::Link;
 
 use self::plan::{Answer, Callback, Clients, Elsewhere, End, Leaving, Plan, Reading, Shape, StreamKind, Work};
 
-const PAGE: &str = include_str!("../../../../docs/guide/coming-from-axum.md");
+/// The guide lists the common differences from axum, and the API docs list the rest.
+const PAGE: &str = concat!(
+    include_str!("../../../../docs/guide/coming-from-axum.md"),
+    include_str!("../../src/recv_loop/axum_socket.rs")
+);
 
 const STREAMS: [StreamKind; 3] = [StreamKind::Tcp, StreamKind::StaysWithAxum, StreamKind::Http2];
 

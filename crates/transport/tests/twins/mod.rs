@@ -17,7 +17,11 @@ use wingbeat_websocket::Received;
 use self::app::{App, FLOOD};
 use crate::support::TestServer;
 
-const PAGE: &str = include_str!("../../../../docs/guide/coming-from-axum.md");
+/// The guide lists the common differences from axum, and the API docs list the rest.
+const PAGE: &str = concat!(
+    include_str!("../../../../docs/guide/coming-from-axum.md"),
+    include_str!("../../src/recv_loop/axum_socket.rs")
+);
 
 #[test]
 fn the_client_closes() {
@@ -155,7 +159,9 @@ impl Seen {
 
 fn expect_row(row: &str) {
     let (_, differences) = PAGE.split_once("## What behaves differently").expect("the heading");
-    assert!(differences.contains(&format!("\n| {row} |")), "the manual lacks the row: {row}");
+    let start = format!("| {row} |");
+    let has_row = differences.lines().any(|line| line.trim_start_matches("/// ").starts_with(&start));
+    assert!(has_row, "the manual lacks the row: {row}");
 }
 
 /// One program on one server, with one client.

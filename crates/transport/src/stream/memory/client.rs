@@ -15,11 +15,12 @@ use crate::budget::InputBudget;
 use crate::clock;
 use crate::send_error::SendError;
 
-/// The client's end of an in-memory connection. It sends and receives complete messages, from any thread. Dropping it
-/// closes the connection without a Close.
+/// The client's end of an in-memory connection.
 ///
-/// Only one task at a time can wait for messages, and only one for space or a Pong. If another task waits, it replaces
-/// the first.
+/// It sends and receives complete messages from any thread. Dropping it ends the connection without a Close frame.
+///
+/// Only one task at a time can wait for messages, and only one can wait for space or a Pong. A second task replaces the
+/// first, which is then no longer woken.
 #[derive(Debug)]
 pub struct MemoryClient(pub(super) Arc<Mutex<MemoryState>>);
 
@@ -27,8 +28,8 @@ impl MemoryClient {
     /// Sends a message.
     ///
     /// # Errors
-    /// [`SendError::NoRoom`] if too many bytes wait for the worker, see [`poll_ready`](Self::poll_ready);
-    /// [`SendError::Closed`] once the connection is closed.
+    /// Returns [`SendError::NoRoom`] if too many bytes are waiting for the worker (see
+    /// [`poll_ready`](Self::poll_ready)), or [`SendError::Closed`] if the connection is closed.
     pub fn send(&self, message: Message<'_>) -> Result<(), SendError> {
         change(&self.0, |state, woken| {
             if state.unread_bytes() >= state.limits.max_unread_bytes {
@@ -46,20 +47,21 @@ impl MemoryClient {
     /// Waits until there is space for another message.
     ///
     /// # Errors
-    /// [`SendError::Closed`] once the connection is closed.
+    /// Returns [`SendError::Closed`] if the connection is closed.
     pub fn poll_ready(&self, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
         let has_space = |state: &MemoryState| state.unread_bytes() < state.limits.max_unread_bytes;
         self.poll_until(|state| !state.is_closed() && !state.has_hung_up && has_space(state), cx)
     }
 
-    /// Sends a Ping, and returns its number for [`poll_pong`](Self::poll_pong). When the Pong arrives, the worker has
-    /// handled everything that was sent before, and the client has its answers.
+    /// Sends a Ping and returns its number for [`poll_pong`](Self::poll_pong).
     ///
-    /// If an earlier Ping is unanswered and nothing was sent after it, this only returns the number of that one. So
-    /// Pings do not pile up while the worker does not read.
+    /// Once the Pong arrives, the worker has handled everything sent before the Ping, and the client has the responses.
+    ///
+    /// If an earlier Ping is unanswered and nothing was sent after it, this method returns that Ping's number instead
+    /// of sending another. Pings therefore don't pile up while the worker isn't reading.
     ///
     /// # Errors
-    /// [`SendError::Closed`] once the connection is closed.
+    /// Returns [`SendError::Closed`] if the connection is closed.
     pub fn ping(&self) -> Result<u64, SendError> {
         change(&self.0, |state, woken| {
             if state.is_over || state.has_hung_up {
@@ -79,17 +81,17 @@ impl MemoryClient {
     /// Waits for the Pong to the Ping with this number.
     ///
     /// # Errors
-    /// [`SendError::Closed`] if the connection is closed and the Pong has not arrived.
+    /// Returns [`SendError::Closed`] if the connection is closed and the Pong has not arrived.
     pub fn poll_pong(&self, ping: u64, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
         self.poll_until(|state| state.pongs >= ping, cx)
     }
 
-    /// As [`poll_pong`](Self::poll_pong), but also returns when the worker has read everything and cannot write the
+    /// Like [`poll_pong`](Self::poll_pong), but also returns when the worker has read everything and cannot write the
     /// Pong, because too many messages wait for the client. A client that receives nothing is still slowed down,
     /// because the worker stops reading when too many answers are queued.
     ///
     /// # Errors
-    /// [`SendError::Closed`] if the connection is closed before that.
+    /// Returns [`SendError::Closed`] if the connection is closed before that.
     pub fn poll_taken(&self, ping: u64, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
         let is_taken = |state: &MemoryState| state.is_blocked() && state.unread_bytes() == 0;
         self.poll_until(|state| state.pongs >= ping || is_taken(state), cx)
@@ -113,7 +115,9 @@ impl MemoryClient {
         self.poll_shared(cx).map(|message| message.map(|message| message.beginning))
     }
 
-    /// As [`poll_recv`](Self::poll_recv). Cancel-safe.
+    /// Receives the next message, or returns `None` once the connection is closed and no messages are left.
+    ///
+    /// This method is cancel-safe.
     pub async fn recv(&self) -> Option<OwnedMessage> {
         std::future::poll_fn(|cx| self.poll_recv(cx)).await
     }
@@ -124,7 +128,7 @@ impl MemoryClient {
         self.take_shared().map(|message| message.beginning)
     }
 
-    /// Whether the connection is closed and no message waits.
+    /// Returns whether the connection is closed and no messages are left.
     #[must_use]
     pub fn is_over(&self) -> bool {
         let state = self.0.lock();
@@ -141,8 +145,10 @@ impl MemoryClient {
         });
     }
 
-    /// The server's Close, or its answer to the client's Close: 1005 if it had no code, 1006 if the server closed the
-    /// connection without a Close. `None` while the connection is open. Earlier messages may still wait to be received.
+    /// Returns the server's Close frame, or `None` while the connection is open.
+    ///
+    /// If the client closed first, this is the server's response. The code is 1005 if the frame had no code, and 1006
+    /// if the server ended the connection without one. Earlier messages may still be waiting to be received.
     #[must_use]
     pub fn closed(&self) -> Option<CloseFrame> {
         let state = self.0.lock();

@@ -19,7 +19,7 @@ use crate::budget::output::{CopiedOutput, OutputLedger, StoredFrame};
 use crate::clock;
 use crate::stream::PolledIo;
 
-/// The end that a worker reads and writes. If it is dropped, the client's connection is closed.
+/// The worker's end of an in-memory connection. Dropping it closes the client's connection.
 #[derive(Debug)]
 pub struct MemoryStream(pub(super) Arc<Mutex<MemoryState>>);
 
