@@ -26,7 +26,7 @@ pub enum ConnectError {
     /// The URL is not a WebSocket address (RFC 6455 §3). Nothing was sent.
     #[error(transparent)]
     Uri(#[from] InvalidUri),
-    /// The options contain something that a request must not contain (RFC 6455 §4.1). Nothing was sent.
+    /// The options contain a value that isn't allowed in a request (RFC 6455 §4.1). Nothing was sent.
     #[error(transparent)]
     Request(#[from] InvalidRequest),
     /// A step took longer than its timeout.
@@ -45,7 +45,7 @@ pub enum ConnectError {
         /// The reported error.
         source: io::Error,
     },
-    /// A proxy refused the connection.
+    /// A proxy rejected the connection.
     #[error("the proxy {proxy} refused the connection: {reason}")]
     Proxy {
         /// The host and port of the proxy.
@@ -53,8 +53,8 @@ pub enum ConnectError {
         /// The reason that the proxy gave.
         reason: ProxyRefusal,
     },
-    /// The server answered with an ordinary HTTP response instead of a WebSocket (RFC 6455 §4.1). The body has at most
-    /// 64 KiB, and only what arrived before the handshake timeout.
+    /// The server answered with an ordinary HTTP response instead of a WebSocket (RFC 6455 §4.1). The body is limited
+    /// to 64 KiB, and includes only what arrived before the handshake timeout.
     #[error("the server answered {}{}", .0.status(), redirected(.0))]
     Refused(Box<Response<Bytes>>),
     /// The server accepted the WebSocket, but its response violates the protocol (RFC 6455 §4.1).
@@ -63,14 +63,14 @@ pub enum ConnectError {
     /// The request could not be sent on a [`Connection`](crate::connection::Connection), or got no response.
     #[error(transparent)]
     Stream(#[from] RequestError),
-    /// The function that gives a [`PersistentWebSocket`](crate::PersistentWebSocket) its URL failed or timed out.
+    /// The function that provides a [`PersistentWebSocket`](crate::PersistentWebSocket)'s URL failed or timed out.
     /// Nothing was sent.
     #[error("the function for the target failed: {0}")]
     Target(#[source] Box<dyn std::error::Error + Send + Sync>),
 }
 
 impl ConnectError {
-    /// The HTTP status, if the server [refused](Self::Refused).
+    /// Returns the HTTP status, if the server [rejected the WebSocket](Self::Refused).
     #[must_use]
     pub fn status(&self) -> Option<StatusCode> {
         match self {
@@ -79,7 +79,7 @@ impl ConnectError {
         }
     }
 
-    /// The `Location` header, if the server answered with a redirect (RFC 9110 §10.2.2). Clients do not follow
+    /// Returns the `Location` header, if the server answered with a redirect (RFC 9110 §10.2.2). Clients do not follow
     /// redirects: another server would receive the headers and credentials that are meant for this one.
     #[must_use]
     pub fn location(&self) -> Option<&str> {
@@ -89,11 +89,12 @@ impl ConnectError {
         }
     }
 
-    /// Whether another attempt can succeed without a change on this side.
+    /// Returns whether another attempt can succeed without a change on this side.
     ///
     /// These errors are permanent:
+    ///
     /// - an invalid URL or request
-    /// - a refusal by the server or a proxy with 301, 308, 501, 505, 510, 511 or a 4xx other than 408, 425 and 429
+    /// - a rejection by the server or a proxy with 301, 308, 501, 505, 510, 511 or a 4xx other than 408, 425 and 429
     /// - a certificate that is not trusted
     ///
     /// A response with [`Retry-After`](Self::retry_after) is always transient.
@@ -112,8 +113,8 @@ impl ConnectError {
         }
     }
 
-    /// How long to wait before the next attempt, from the `Retry-After` header of a refusal (RFC 9110 §10.2.3). At most
-    /// one day.
+    /// Returns how long to wait before the next attempt, from the `Retry-After` header of a rejection (RFC 9110
+    /// §10.2.3). The result is capped at one day.
     #[must_use]
     pub fn retry_after(&self) -> Option<Duration> {
         let Self::Refused(response) = self else { return None };
@@ -160,12 +161,12 @@ fn is_transient_status(status: StatusCode) -> bool {
     }
 }
 
-/// Why a proxy refused a connection.
+/// Why a proxy rejected a connection.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum ProxyRefusal {
-    /// The proxy answered CONNECT with this status, which is not 2xx. 407 means that it needs credentials, or other
-    /// ones.
+    /// The proxy answered CONNECT with this status, which is not 2xx. 407 means that the credentials are missing or
+    /// wrong.
     #[error("it answered {0}{meaning}", meaning = meaning_of_proxy_status(*.0))]
     Status(StatusCode),
     /// The response is not a valid answer to CONNECT.
@@ -249,17 +250,18 @@ pub enum ClientSendError {
     /// logging in, and nothing has failed. Nothing was sent.
     #[error("there is no connection yet")]
     Opening,
-    /// Such a client is reconnecting after this failure. Nothing was sent.
+    /// A callback client or a `PersistentWebSocket` is reconnecting after this failure. Nothing was sent.
     #[error("there is no connection: {0}")]
     Disconnected(Box<Reason>),
     /// A callback client has given up, or one of its callbacks has panicked. Nothing was sent.
     #[error("the client has ended: {0}")]
     Ended(Box<End>),
-    /// A callback waited for its own client to send. The client can only send after the callback has returned.
+    /// A callback waited for its own client to send a message. This would deadlock, because the client can send only
+    /// after the callback returns.
     #[error("a callback cannot wait for its own client to send: send with the context of the callback")]
     CallingSelf,
-    /// The output buffer or the queue of infos is full. Wait until some of it is written. If a callback client has no
-    /// connection, [`Handle::outage`](crate::callback::Handle::outage) says why.
+    /// The output buffer or the queue of info messages is full. Wait until some of it is written. If a callback client
+    /// has no connection, [`Handle::outage`](crate::callback::Handle::outage) says why.
     #[error("the output buffer is full")]
     Full,
     /// A Ping or Pong carries at most 125 bytes (RFC 6455 §5.5).

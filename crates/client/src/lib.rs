@@ -24,6 +24,25 @@
 //!
 //! All four verify certificates, detect unresponsive servers, limit what a server may send and apply a timeout to each
 //! step.
+//!
+//! # Timeouts
+//! Each connection step, such as the TLS handshake, has a timeout in [`DialOptions`]. For the timeouts of an open
+//! WebSocket, see [`WebSocketOptions`].
+//!
+//! # Secrets in errors and logs
+//! A proxy's password is sent only to that proxy. The clients don't follow redirects, so your headers are sent only to
+//! the server in the URL.
+//!
+//! All of Wingbeat's Rust clients, including the channel client, replace the following with `***` in errors, logs and
+//! `Debug` output:
+//!
+//! - the username, password and fragment of a URL
+//! - query parameter values
+//! - request header values, except for standard headers such as `Host`
+//! - response headers and subprotocols whose names contain a word such as `cookie`, `auth`, `key`, `ticket` or `token`
+//! - subprotocols longer than 23 bytes, because they may be tokens
+//!
+//! Paths and messages aren't masked.
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
@@ -80,7 +99,7 @@ pub use wingbeat_websocket::{
 /// ```
 ///
 /// # Errors
-/// The same as [`WebSocket::connect`].
+/// Returns the same errors as [`WebSocket::connect`].
 pub async fn connect(url: &str) -> Result<WebSocket, ConnectError> {
     WebSocket::connect(url, &ConnectOptions::default()).await
 }

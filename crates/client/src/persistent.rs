@@ -20,17 +20,6 @@ use crate::websocket::end::EndCause;
 
 /// A WebSocket that reconnects until you [close](Self::close) or drop it.
 ///
-/// Before each attempt it calls your function for the URL and the headers, so each connection can have a new token. It
-/// tries again after every failure and every close code of the server, with the delays of [`Backoff`] and the server's
-/// `Retry-After`. To give up, check the reason in [`WebSocketEvent::Disconnected`] and leave your loop.
-///
-/// It logs a warning with the cause when an outage begins. It logs the end of the outage at `info`, once a new
-/// connection has lasted 5 s.
-///
-/// No task runs in the background: it connects only while you await [`recv`](Self::recv). It has no queue of messages:
-/// [`send`](Self::send) either writes a message or fails. It never repeats one, because only the application knows
-/// which messages are still valid.
-///
 /// ```no_run
 /// use wingbeat_client::{Message, PersistentWebSocket, WebSocketEvent};
 ///
@@ -46,6 +35,17 @@ use crate::websocket::end::EndCause;
 /// }
 /// # }
 /// ```
+///
+/// Before each connection attempt, the client calls your function for the URL and headers, so every connection can use
+/// a fresh token. It retries after any failure and any close code, with the delays of [`Backoff`] and the server's
+/// `Retry-After`. To give up, check the reason in [`WebSocketEvent::Disconnected`] and break out of your loop.
+///
+/// There is no background task, so the client connects only while you await [`recv`](Self::recv). There is no message
+/// queue either: [`send`](Self::send) either writes a message or fails. The client never resends a message, because
+/// only your application knows which ones are still valid.
+///
+/// The client logs a warning with the cause when an outage begins. Once a new connection has lasted 5 s, it logs the
+/// end of the outage at the `info` level.
 pub struct PersistentWebSocket {
     target: Box<dyn FnMut() -> TargetFuture + Send>,
     target_timeout: Duration,
@@ -55,14 +55,14 @@ pub struct PersistentWebSocket {
     is_closed: bool,
 }
 
-/// What [`PersistentWebSocket::recv`] returns.
+/// An event returned by [`PersistentWebSocket::recv`].
 #[derive(Clone, Debug)]
 pub enum WebSocketEvent {
-    /// A new connection is open; its messages follow. Subscribe now: the server knows nothing of earlier connections.
+    /// A new connection is open. Subscribe again now, because the server knows nothing about earlier connections.
     Connected,
-    /// A message of the server.
+    /// A message from the server.
     Message(OwnedMessage),
-    /// The connection has ended, or an attempt to connect has failed.
+    /// The connection has ended, or a connection attempt has failed.
     Disconnected(Reason),
 }
 
@@ -80,8 +80,8 @@ enum PersistentState {
 }
 
 impl PersistentWebSocket {
-    /// A WebSocket that calls `target` before each attempt to connect. `target` returns a URL, or a [`Target`] with
-    /// headers and other options. If it fails, the attempt fails with [`ConnectError::Target`].
+    /// Creates a WebSocket that calls `target` before each connection attempt. `target` returns a URL, or a [`Target`]
+    /// with headers and other options. If it fails, the attempt fails with [`ConnectError::Target`].
     #[must_use]
     pub fn new<F, T>(mut target: impl FnMut() -> F + Send + 'static) -> Self
     where
@@ -97,7 +97,7 @@ impl PersistentWebSocket {
         }
     }
 
-    /// Sets the delays before reconnects. Default: [`Backoff::DEFAULT`].
+    /// Sets the reconnect delays. Default: [`Backoff::DEFAULT`].
     #[must_use]
     pub fn with_backoff(mut self, backoff: Backoff) -> Self {
         self.outages.backoff = backoff;
@@ -105,7 +105,7 @@ impl PersistentWebSocket {
     }
 
     /// Sets whether to log outages. Turn this off if you report each [`WebSocketEvent::Disconnected`] yourself.
-    /// Default: yes.
+    /// Default: `true`.
     #[must_use]
     pub fn with_outage_log(mut self, outage_log: bool) -> Self {
         self.outages.log.is_enabled = outage_log;
@@ -120,8 +120,8 @@ impl PersistentWebSocket {
     }
 
     /// Waits for the next event, and connects if there is no connection. Returns `None` only after
-    /// [`close`](Self::close). Cancel-safe: dropping the future loses no event, and the next call continues the same
-    /// delay or attempt.
+    /// [`close`](Self::close). This method is cancel-safe: dropping the future loses no event, and the next call
+    /// continues the same delay or attempt.
     pub async fn recv(&mut self) -> Option<WebSocketEvent> {
         let reason = loop {
             match &mut self.state {
@@ -171,6 +171,8 @@ impl PersistentWebSocket {
     /// connection has ended, [`recv`](Self::recv) reports it and reconnects.
     ///
     /// # Errors
+    /// Returns one of these errors:
+    ///
     /// - [`ClientSendError::Opening`] while there is no open connection, or [`ClientSendError::Disconnected`] with the
     ///   cause if something has failed
     /// - [`ClientSendError::Closed`] after [`close`](Self::close)
@@ -190,16 +192,11 @@ impl PersistentWebSocket {
         }
     }
 
-    /// Drops the connection of the latest [`WebSocketEvent::Connected`], for example because the server has missed a
-    /// heartbeat of your protocol, or has asked for a reconnect. The next event is [`WebSocketEvent::Disconnected`],
-    /// and the next attempt follows after the same delay as for any other lost connection.
+    /// Drops the current connection and reconnects.
     ///
-    /// The client tries once to send a Close frame with `code` and `reason`, and does not wait for the answer. It
-    /// discards the messages that you have not received yet. Messages that the server has not read yet can be lost,
-    /// too, even if [`send`](Self::send) has returned `Ok`.
-    ///
-    /// The call does nothing between a `Disconnected` and the next `Connected`, or after [`close`](Self::close). So it
-    /// never drops a connection that you have not seen. Restart your own timers at each `Connected`.
+    /// Call this if the server has missed one of your protocol's heartbeats, for example, or has asked the client to
+    /// reconnect. The next event is [`WebSocketEvent::Disconnected`], and the client then waits for the same delay as
+    /// after any lost connection.
     ///
     /// ```no_run
     /// # use std::time::Duration;
@@ -214,6 +211,17 @@ impl PersistentWebSocket {
     /// }
     /// # }
     /// ```
+    ///
+    /// The client tries once to send a Close frame with `code` and `reason`, and doesn't wait for a response. Use the
+    /// code that your server expects, because some servers won't let you resume a session after you close with 1000
+    /// or 1001.
+    ///
+    /// Incoming messages that you haven't received yet are discarded. Outgoing messages that the server hasn't read can
+    /// also be lost, even if [`send`](Self::send) returned `Ok`.
+    ///
+    /// This method affects only the connection of the latest [`WebSocketEvent::Connected`], so it never drops a
+    /// connection that you haven't seen. It does nothing between a `Disconnected` and the next `Connected`, or after
+    /// [`close`](Self::close). Restart your own timers on each `Connected`.
     pub fn reconnect(&mut self, code: CloseCode, reason: &str) {
         if let PersistentState::Open(socket) = &mut self.state
             && !self.is_closed
@@ -222,8 +230,11 @@ impl PersistentWebSocket {
         }
     }
 
-    /// Starts the closing handshake, or cancels the attempt to connect. No other attempt follows. Then call
-    /// [`recv`](Self::recv) until it returns `None`. [`WebSocket::close`] says how long that can take.
+    /// Starts the closing handshake or cancels the current connection attempt, and stops reconnecting.
+    ///
+    /// Afterward, call [`recv`](Self::recv) until it returns `None`. By default, a slow server has up to 10 min to read
+    /// your messages if you close with code 1000. With any other code, closing takes 5 s if the server keeps sending
+    /// but never reads. See [`WebSocket::close`] for the timeouts.
     pub fn close(&mut self, code: CloseCode, reason: &str) {
         self.is_closed = true;
         match &mut self.state {

@@ -54,7 +54,7 @@ pub(crate) fn parse_origin(text: &str) -> Result<(WebSocketUri, Option<HeaderVal
     if uri.resource() == "/" { Ok((uri, authorization)) } else { Err(InvalidOrigin::Path) }
 }
 
-/// A text is not the URL of a server.
+/// The error for a string that isn't the URL of a server.
 #[derive(Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum InvalidOrigin {

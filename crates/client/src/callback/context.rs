@@ -21,8 +21,9 @@ thread_local! {
     static RUNNING: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
-/// A callback's access to the connection, to send messages or to close it. The client sends messages in the order of
-/// the calls, after the messages that are already queued.
+/// Lets a callback send messages or close the connection.
+///
+/// Messages are sent in the order of your calls, after any messages that are already queued.
 pub struct ClientContext<'a> {
     pub(super) state: &'a mut ProtocolState,
     pub(super) login: &'a mut Login,
@@ -34,17 +35,17 @@ impl ClientContext<'_> {
     /// Sends a message without waiting. It is written after the callback has returned.
     ///
     /// # Errors
-    /// [`ClientSendError::Closed`] if the connection is closing or closed, [`ClientSendError::Full`] if the waiting
-    /// output would exceed [`max_output_bytes`](crate::WebSocketOptions::with_max_output_bytes).
+    /// Returns [`ClientSendError::Closed`] if the connection is closing or closed, and [`ClientSendError::Full`] if the
+    /// waiting output would exceed [`max_output_bytes`](crate::WebSocketOptions::with_max_output_bytes).
     pub fn send(&mut self, message: Message<'_>) -> Result<(), ClientSendError> {
         self.send_with(message, Compression::Auto)
     }
 
-    /// The same as [`send`](Self::send), but chooses whether to compress the message. Without negotiated compression
-    /// this has no effect.
+    /// Like [`send`](Self::send), but lets you choose whether to compress the message. The choice has no effect unless
+    /// compression was negotiated.
     ///
     /// # Errors
-    /// The same as [`send`](Self::send).
+    /// Returns the same errors as [`send`](Self::send).
     pub fn send_with(&mut self, message: Message<'_>, compression: Compression) -> Result<(), ClientSendError> {
         self.state.feed(message, compression)?;
         if let Some(unwritten) = &mut self.unwritten {
@@ -53,26 +54,24 @@ impl ClientContext<'_> {
         Ok(())
     }
 
-    /// Sends a Ping. The answer arrives in [`handle_pong`](super::Client::handle_pong).
+    /// Sends a Ping. The Pong arrives in [`handle_pong`](super::Client::handle_pong).
     ///
     /// # Errors
-    /// The same as [`send`](Self::send), and [`ClientSendError::ControlTooLong`] if the payload has more than 125
-    /// bytes.
+    /// Returns the same errors as [`send`](Self::send), and [`ClientSendError::ControlTooLong`] if the payload has more
+    /// than 125 bytes.
     pub fn ping(&mut self, payload: &[u8]) -> Result<(), ClientSendError> {
         self.state.feed_ping(payload)
     }
 
-    /// Starts the closing handshake, after the messages that wait.
+    /// Starts the closing handshake, once the queued messages have been sent.
     /// [`handle_disconnect`](super::Client::handle_disconnect) is called when the connection has ended.
     pub fn close(&mut self, code: CloseCode, reason: &str) {
         self.state.close(code, reason);
     }
 
-    /// Holds back infos until you call [`finish_login`](Self::finish_login). Call it in
-    /// [`handle_connect`](super::Client::handle_connect), and send your login message there.
+    /// Holds back info messages until you call [`finish_login`](Self::finish_login).
     ///
-    /// Meanwhile, callbacks can send and receive, but [`Handle::send`](super::Handle::send) fails and
-    /// [`start`](super::start) waits. After `timeout`, the client drops the connection with [`Reason::LoginTimedOut`].
+    /// Call this in [`handle_connect`](super::Client::handle_connect), and send your login message there.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -96,11 +95,16 @@ impl ClientContext<'_> {
     ///     }
     /// }
     /// ```
+    ///
+    /// During the login, callbacks can send and receive messages, but [`Handle::send`](super::Handle::send) fails and
+    /// [`start`](super::start) keeps waiting. If the login takes longer than `timeout`, the client drops the connection
+    /// with [`Reason::LoginTimedOut`].
     pub fn begin_login(&mut self, timeout: Duration) {
         self.login.advance(Login::Pending { deadline: deadline_after(Instant::now(), timeout), timeout });
     }
 
-    /// Reports that the server has accepted the [login](Self::begin_login). The waiting infos follow.
+    /// Reports that the server has accepted the [login](Self::begin_login). The client then handles the queued info
+    /// messages.
     pub fn finish_login(&mut self) {
         self.login.advance(Login::Done);
     }
@@ -111,7 +115,8 @@ impl ClientContext<'_> {
         self.login.advance(Login::Failed(Reason::LoginFailed(cause.into())));
     }
 
-    /// The round-trip time of the latest automatic Ping that the server answered. `None` before the first answer.
+    /// Returns the round-trip time of the latest automatic Ping that the server answered. Returns `None` until the
+    /// first Pong arrives.
     #[must_use]
     pub fn rtt(&self) -> Option<Duration> {
         self.state.rtt()

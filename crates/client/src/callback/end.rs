@@ -17,16 +17,17 @@ wingbeat_base::debug_as_sentence!(End);
 pub enum Reason {
     /// The connection ended.
     Closed(WebSocketEnd),
-    /// An attempt to connect failed.
+    /// A connection attempt failed.
     Failed(Arc<ConnectError>),
     /// A callback called [`fail_login`](super::ClientContext::fail_login) with this cause.
     LoginFailed(String),
-    /// The login did not finish within this timeout of [`begin_login`](super::ClientContext::begin_login).
+    /// The login did not finish within the timeout that you passed to
+    /// [`begin_login`](super::ClientContext::begin_login).
     LoginTimedOut(Duration),
 }
 
 impl Reason {
-    /// The error, if an attempt to connect failed.
+    /// Returns the error, if a connection attempt failed.
     #[must_use]
     pub fn connect_error(&self) -> Option<&ConnectError> {
         match self {
@@ -62,35 +63,39 @@ impl PartialEq for Reason {
 
 impl Eq for Reason {}
 
-/// The connection ended or an attempt to connect failed; the argument of
+/// Describes a lost connection or a failed connection attempt. It is passed to
 /// [`handle_disconnect`](super::Client::handle_disconnect).
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Disconnected {
     /// Why there is no connection.
     pub reason: Reason,
-    /// The number of the next attempt, counted from 1 after the last connection that was logged in or needed no login.
+    /// The number of the next attempt, starting at 1. The count resets after a connection that logged in or needed no
+    /// login.
     pub attempt: u32,
-    /// The recommended delay before the next attempt. It is random, and grows until a connection has lasted 5 s; see
-    /// [`Backoff`](crate::Backoff). After a response with [`Retry-After`](ConnectError::retry_after) it includes that
-    /// time.
+    /// The recommended delay before the next attempt.
+    ///
+    /// The delay is random, and grows until a connection has lasted 5 s (see [`Backoff`](crate::Backoff)). If the
+    /// server responded with [`Retry-After`](ConnectError::retry_after), the delay includes that time.
     pub delay: Duration,
     /// Whether the application has called `close`, even if the connection was already ending for another reason.
     pub(crate) is_close_requested: bool,
 }
 
 impl Disconnected {
-    /// The recommended reaction: reconnect after [`delay`](Self::delay), unless the application has closed the
+    /// Returns the recommended action, which is to reconnect after [`delay`](Self::delay) unless your code closed the
     /// connection. [`PersistentWebSocket`](crate::PersistentWebSocket) follows the same rule.
     ///
-    /// No close code, status or certificate stops the client. A server that is being deployed, or whose login service
-    /// is down, can cause any of them for a while.
+    /// The client keeps trying regardless of the close code, HTTP status or certificate error. A server can cause any
+    /// of these temporarily, for example during a deploy or while its login service is down.
     #[must_use]
     pub const fn advice(&self) -> Next {
         if self.is_close_requested { Next::Stop } else { self.retry() }
     }
 
-    /// Reconnect after [`delay`](Self::delay), whatever the reason.
+    /// Returns [`Next::Reconnect`] with [`delay`](Self::delay), regardless of why the connection ended.
+    ///
+    /// Unlike [`advice`](Self::advice), this reconnects even after your code has closed the connection.
     #[must_use]
     pub const fn retry(&self) -> Next {
         Next::Reconnect(self.delay)
@@ -117,7 +122,7 @@ pub enum End {
 }
 
 impl End {
-    /// The error, if the client stopped after a failed attempt to connect.
+    /// Returns the error, if the client stopped after a failed connection attempt.
     #[must_use]
     pub fn connect_error(&self) -> Option<&ConnectError> {
         match self {

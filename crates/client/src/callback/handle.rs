@@ -35,7 +35,9 @@ impl Status {
     }
 }
 
-/// Controls a running client. Clones control the same client. Dropping all handles does not stop it; see
+/// A handle that controls a running client.
+///
+/// Clones control the same client. The client keeps running even if you drop every handle. To stop it on drop, use
 /// [`linked`](Self::linked).
 pub struct Handle<I> {
     pub(super) id: u64,
@@ -51,31 +53,34 @@ impl<I> Handle<I> {
     /// whole message or nothing.
     ///
     /// # Errors
+    /// Returns one of these errors:
+    ///
     /// - [`ClientSendError::Opening`] until the client is connected and logged in, or
     ///   [`ClientSendError::Disconnected`] with the cause if something has failed
     /// - [`ClientSendError::Closed`] if the connection is closing, or you have closed or stopped the client
     /// - [`ClientSendError::Ended`] with the cause if the client has given up or panicked
     /// - [`ClientSendError::Lost`] if the connection ended before the message was written
-    /// - [`ClientSendError::Full`] if too much output waits
-    /// - [`ClientSendError::CallingSelf`] in a callback of the same client, where waiting would never end
+    /// - [`ClientSendError::Full`] if the output buffer is full
+    /// - [`ClientSendError::CallingSelf`] in a callback of the same client, where waiting would deadlock
     pub async fn send(&self, message: Message<'_>) -> Result<(), ClientSendError> {
         self.send_all([message.into()]).await
     }
 
-    /// Sends several messages without others between them, and waits until the last one is written.
+    /// Sends several messages with no other messages in between, and waits until the last one is written.
     ///
     /// # Errors
-    /// The same as [`send`](Self::send). After [`ClientSendError::Full`] the messages that fit are still sent.
+    /// Returns the same errors as [`send`](Self::send). After [`ClientSendError::Full`], the messages that fit are
+    /// still sent.
     pub async fn send_all(&self, messages: impl IntoIterator<Item = OwnedMessage>) -> Result<(), ClientSendError> {
         let messages = messages.into_iter().collect();
         self.request(|answer| HandleCommand::Send(messages, answer)).await
     }
 
-    /// Sends a Ping, and waits until it is written. The answer arrives in [`handle_pong`](super::Client::handle_pong).
+    /// Sends a Ping, and waits until it is written. The Pong arrives in [`handle_pong`](super::Client::handle_pong).
     ///
     /// # Errors
-    /// The same as [`send`](Self::send), and [`ClientSendError::ControlTooLong`] if the payload has more than 125
-    /// bytes.
+    /// Returns the same errors as [`send`](Self::send), and [`ClientSendError::ControlTooLong`] if the payload has more
+    /// than 125 bytes.
     pub async fn ping(&self, payload: &[u8]) -> Result<(), ClientSendError> {
         self.request(|answer| HandleCommand::Ping(payload.to_vec(), answer)).await
     }
@@ -96,14 +101,19 @@ impl<I> Handle<I> {
         self.status.borrow().final_error.clone()
     }
 
-    /// Passes `info` to the client's [`handle_info`](super::Client::handle_info), without waiting. Infos keep their
-    /// order. They wait until the client is connected and [logged in](super::ClientContext::begin_login). They also
-    /// wait while more than 64 KiB of output do, so a slow server fills their queue. Can be called from any thread.
+    /// Passes `info` to the client's [`handle_info`](super::Client::handle_info) callback without waiting. You can call
+    /// this from any thread.
     ///
-    /// After `Ok`, the client either writes the info's messages or
-    /// [gives them or the info back](super::Client::handle_unsent).
+    /// Info messages are handled in order. They stay queued until the client is connected and
+    /// [logged in](super::ClientContext::begin_login). They also stay queued while more than 64 KiB of output is
+    /// pending, so a slow server can fill the queue.
+    ///
+    /// Once this returns `Ok`, the client either writes the resulting messages, or passes those messages or the info
+    /// itself to [`handle_unsent`](super::Client::handle_unsent).
     ///
     /// # Errors
+    /// Returns one of these errors:
+    ///
     /// - [`ClientSendError::Full`] if [`max_waiting_infos`](super::Options::with_max_waiting_infos) is reached
     /// - [`ClientSendError::Closed`] if the client has ended after `close` or `stop`
     /// - [`ClientSendError::Ended`] with the cause if the client has given up or panicked
@@ -114,24 +124,30 @@ impl<I> Handle<I> {
         })
     }
 
-    /// Closes the connection, or cancels the attempt to connect. Then
-    /// [`handle_disconnect`](super::Client::handle_disconnect) decides whether the client reconnects; by default it
-    /// ends, also if the server had already begun to close. A client that waits to reconnect ends at once.
+    /// Closes the connection, or cancels the current connection attempt.
+    ///
+    /// [`handle_disconnect`](super::Client::handle_disconnect) then decides whether the client reconnects. By default,
+    /// the client ends, even if the server had already started to close. A client that is waiting to reconnect ends
+    /// immediately.
     pub fn close(&self, code: CloseCode, reason: &str) {
         self.post_command(HandleCommand::Close(code, reason.to_owned()));
     }
 
-    /// Ends the client: closes the connection with 1001, and does not call `handle_disconnect`.
+    /// Stops the client and closes its connection with code 1001, without calling `handle_disconnect`.
     ///
-    /// A connection that is logged in gets the waiting infos first. Otherwise they go to
-    /// [`handle_unsent`](super::Client::handle_unsent), and a client without a connection ends at once.
+    /// If the client is logged in, it first sends its queued info messages. Otherwise, it passes them to
+    /// [`handle_unsent`](super::Client::handle_unsent). A client without a connection ends immediately.
     ///
-    /// By default, the client gives up a server that reads none of the waiting output for 15 s, or has not answered the
-    /// Close [5 s](crate::WebSocketOptions::close_timeout) after that output, whatever else it sends. If the server has
-    /// been slow to read, these 5 s grow up to 60 s, so that it can empty its buffers.
+    /// # Slow servers
+    /// By default, the client gives up if the server reads none of the pending output for 15 s. It also gives up if the
+    /// server hasn't answered the Close frame [5 s](crate::WebSocketOptions::close_timeout) after that output was
+    /// written, even if the server sends other data. If the server has been reading slowly, it gets up to 60 s instead
+    /// of 5 s, so that it can empty its buffers.
     ///
-    /// These times also apply if the connection was already closing. So to finish an upload, call
-    /// [`close`](Self::close) with 1000 instead, and await [`ended`](Self::ended) before you drop a [`Linked`].
+    /// These timeouts apply even if the connection was already closing. To let an upload finish, call
+    /// [`close`](Self::close) with code 1000 instead, and await [`ended`](Self::ended) before you drop a [`Linked`]. In
+    /// that case, `handle_disconnect` must not return [`Disconnected::retry`](super::Disconnected::retry), which
+    /// reconnects even after `close`.
     pub fn stop(&self) {
         self.post_command(HandleCommand::Stop);
     }
@@ -144,21 +160,21 @@ impl<I> Handle<I> {
         }
     }
 
-    /// Waits until the client has ended, and returns how. Cancel-safe.
+    /// Waits until the client has ended, and returns how it ended. This method is cancel-safe.
     pub async fn ended(&self) -> End {
         let mut status = self.status.clone();
         let ended = status.wait_for(|status| status.end.is_some()).await.ok().and_then(|status| status.end.clone());
         ended.unwrap_or_else(|| End::Panicked("the client's runtime has ended".to_owned()))
     }
 
-    /// Whether the client has ended.
+    /// Returns whether the client has ended.
     #[must_use]
     pub fn has_ended(&self) -> bool {
         self.commands.is_closed()
     }
 
-    /// The latest failure since the client was last connected and logged in. `None` while it is, and during its first
-    /// attempt.
+    /// Returns the latest failure since the client was last connected and logged in. Returns `None` while the client is
+    /// logged in, and during its first attempt.
     #[must_use]
     pub fn outage(&self) -> Option<Reason> {
         self.status.borrow().outage.clone()
@@ -189,7 +205,7 @@ impl<I> fmt::Debug for Handle<I> {
     }
 }
 
-/// Stops a client when it is dropped; see [`Handle::linked`].
+/// A guard that stops a client when it is dropped. Create one with [`Handle::linked`].
 #[derive(Debug)]
 pub struct Linked<I>(Option<Handle<I>>);
 

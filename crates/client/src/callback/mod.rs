@@ -64,23 +64,24 @@ pub use self::handle::{Handle, Linked};
 pub use self::options::{Options, Target};
 pub use self::unsent::Unsent;
 
-/// The callbacks of a client.
+/// The callbacks of a WebSocket client. See the [module documentation](self) for an example.
 ///
 /// All callbacks except [`handle_disconnect`](Self::handle_disconnect) are synchronous and run on the client's task, so
-/// they must not block. Do long work in another task, and report its result with [`Handle::info`]. Messages that
-/// callbacks send are written together, after all received input was delivered. A panic in a callback closes the
-/// connection with 1011 and ends the client with [`End::Panicked`].
+/// they must not block. Move slow work to another task, and report its result with [`Handle::info`].
+///
+/// Messages that callbacks send are written together, once all received input has been delivered. If a callback panics,
+/// the connection closes with code 1011 and the client ends with [`End::Panicked`].
 pub trait Client: Send + 'static {
-    /// What the application passes to the client with [`Handle::info`]. Use `()` if you need none.
+    /// The type of the info messages that you pass to the client with [`Handle::info`]. Use `()` if you need none.
     type Info: Send + 'static;
 
-    /// Called after each successful connect. `response` is the server's response to the opening handshake. If
-    /// the server expects a login message, call [`ClientContext::begin_login`] here.
+    /// Called each time the client connects. `response` is the server's response to the opening handshake. If the
+    /// server expects a login message, call [`ClientContext::begin_login`] here.
     fn handle_connect(&mut self, response: &Response<()>, cx: &mut ClientContext<'_>) {
         let _ = (response, cx);
     }
 
-    /// Called for each complete message. Fragments are already joined.
+    /// Called for each complete message. Fragments are already reassembled.
     fn handle_message(&mut self, message: Message<'_>, cx: &mut ClientContext<'_>);
 
     /// Called for each Ping. The client has already queued the Pong.
@@ -88,22 +89,52 @@ pub trait Client: Send + 'static {
         let _ = (payload, cx);
     }
 
-    /// Called for each Pong, also for answers to automatic Pings.
+    /// Called for each Pong, including responses to automatic Pings.
     fn handle_pong(&mut self, payload: &[u8], cx: &mut ClientContext<'_>) {
         let _ = (payload, cx);
     }
 
-    /// Called for each [`Handle::info`]. Infos keep their order. They wait while there is no connection, during a
-    /// login, and while the server is behind in reading.
+    /// Called for each [`Handle::info`], in order.
+    ///
+    /// Info messages stay queued while the client is disconnected, while it logs in, and while the server is slow to
+    /// read.
     fn handle_info(&mut self, info: Self::Info, cx: &mut ClientContext<'_>) {
         let _ = (info, cx);
     }
 
-    /// Called when the connection has ended or an attempt to connect has failed. Returns whether to reconnect. It may
-    /// change `target` for the next attempt, for example to use another URL or a new token.
+    /// Called when the connection has ended or a connection attempt has failed. Returns whether to reconnect.
     ///
-    /// By default it returns [`Disconnected::advice`]: reconnect with growing delays, unless the application has closed
-    /// the connection. If the client is stopped meanwhile, the future is dropped.
+    /// You can change `target` for the next attempt, for example to use a different URL or a new token. If the client
+    /// is stopped while this callback is running, its future is dropped.
+    ///
+    /// The default implementation returns [`Disconnected::advice`], which reconnects with growing delays unless your
+    /// code closed the connection.
+    ///
+    /// This example gives up if the login is rejected or the server closes with a policy violation:
+    ///
+    /// ```
+    /// use wingbeat_client::callback::{Client, ClientContext, Disconnected, Next, Reason};
+    /// use wingbeat_client::{CloseCode, Message, Target};
+    ///
+    /// struct Uplink;
+    ///
+    /// impl Client for Uplink {
+    ///     type Info = ();
+    ///
+    ///     fn handle_message(&mut self, _: Message<'_>, _: &mut ClientContext<'_>) {}
+    ///
+    ///     async fn handle_disconnect(&mut self, disconnected: &Disconnected, _: &mut Target) -> Next {
+    ///         match &disconnected.reason {
+    ///             Reason::LoginFailed(_) => Next::Stop,
+    ///             Reason::Closed(end) if end.code == CloseCode::POLICY => Next::Stop,
+    ///             _ => disconnected.advice(),
+    ///         }
+    ///     }
+    /// }
+    /// ```
+    ///
+    /// Wingbeat's prelude has a different `Reason`, for channels. If a file needs both, write `callback::Reason` for
+    /// this one.
     fn handle_disconnect(
         &mut self,
         disconnected: &Disconnected,
@@ -113,21 +144,23 @@ pub trait Client: Send + 'static {
         std::future::ready(disconnected.advice())
     }
 
-    /// Gives back the work that [`Handle::info`] has accepted, and that the client will not send. By default it logs a
+    /// Receives the work that [`Handle::info`] accepted but the client won't send. The default implementation logs a
     /// warning.
     ///
-    /// - When a connection ends, it gets the messages of [`handle_info`](Self::handle_info) that were not written. The
-    ///   client never repeats a message, because that message may have caused the end, or be valid only on that
-    ///   connection.
-    /// - When the client ends, it gets the infos that still wait. This includes a panic and a shutdown of the runtime.
+    /// - When a connection ends, this receives the messages from [`handle_info`](Self::handle_info) that weren't
+    ///   written. The client never resends a message, because it may be the reason the connection ended, or be valid
+    ///   only on that connection.
+    /// - When the client ends, this receives the info messages that are still queued, even after a panic or when the
+    ///   runtime shuts down.
     ///
-    /// A message is written when the operating system has it. Only an answer proves that the server has read it.
+    /// A message counts as written once the operating system has accepted it. Only a response proves that the server
+    /// has read it.
     fn handle_unsent(&mut self, unsent: Unsent<Self::Info>) {
         let count = unsent.messages.len() + unsent.infos.len();
         tracing::warn!(client = std::any::type_name::<Self>(), count, "a WebSocket client discarded unsent messages");
     }
 
-    /// The last callback. It is called once; `end` says how the client ended.
+    /// Called once when the client ends, after all other callbacks. `end` describes how it ended.
     fn terminate(&mut self, end: &End) {
         let _ = end;
     }
@@ -135,15 +168,16 @@ pub trait Client: Send + 'static {
 
 /// Starts a client and waits until it is connected and, if it has a [login](ClientContext::begin_login), logged in.
 ///
-/// The client runs until it ends by itself or is [closed](Handle::close), even without a handle. Use [`Handle::linked`]
-/// for a guard that stops the client when it is dropped. Cancel-safe: dropping the future stops the client.
+/// The client runs until it ends by itself or is [closed](Handle::close), even if you drop its handle. Use
+/// [`Handle::linked`] for a guard that stops the client when it is dropped. This function is cancel-safe: dropping the
+/// future stops the client.
 ///
 /// # Errors
-/// The client ended before that: it stopped, or the first attempt or its login failed. The [`End`] has the
-/// reason. To keep retrying instead, use [`spawn`].
+/// Returns the [`End`] if the client stops before it is ready, or if its first connection attempt or login fails. To
+/// keep retrying instead, use [`spawn`].
 ///
 /// # Panics
-/// Panics outside of a tokio runtime.
+/// Panics if called outside a tokio runtime.
 pub async fn start<C: Client>(client: C, target: impl Into<Target>, options: Options) -> Result<Handle<C::Info>, End> {
     let (handle, connected) = driver::spawn(client, target.into(), options, false);
     let linked = handle.linked();
@@ -156,7 +190,7 @@ pub async fn start<C: Client>(client: C, target: impl Into<Target>, options: Opt
 /// [`handle_disconnect`](Client::handle_disconnect), like after any other failure.
 ///
 /// # Panics
-/// Panics outside of a tokio runtime.
+/// Panics if called outside a tokio runtime.
 pub fn spawn<C: Client>(client: C, target: impl Into<Target>, options: Options) -> Handle<C::Info> {
     driver::spawn(client, target.into(), options, true).0
 }

@@ -8,8 +8,10 @@ use wingbeat_websocket::hooks::redact;
 use crate::backoff::Backoff;
 use crate::websocket::options::ConnectOptions;
 
-/// The URL of the server, and the options of the connection. A string converts to a target with the default options.
-/// `Debug` prints no credentials, query values or secret headers.
+/// The URL of a server, and the options for connecting to it.
+///
+/// A string converts into a target with the default options. The `Debug` output omits credentials, query values and
+/// secret headers.
 #[derive(Clone, Default)]
 #[non_exhaustive]
 pub struct Target {
@@ -20,13 +22,13 @@ pub struct Target {
 }
 
 impl Target {
-    /// The server at `url`, with these options.
+    /// Creates a target for the server at `url`.
     #[must_use]
     pub fn new(url: impl Into<String>, options: ConnectOptions) -> Self {
         Self { url: url.into(), options }
     }
 
-    /// Sets a header for all later attempts, in place of other values with this name.
+    /// Sets a header for all later connection attempts, replacing any values with the same name.
     pub fn set_header(&mut self, name: HeaderName, value: HeaderValue) {
         self.options.socket.request.headers.insert(name, value);
     }
@@ -45,7 +47,7 @@ impl<U: Into<String>> From<U> for Target {
     }
 }
 
-/// Options of a client, apart from those of its connections.
+/// Options for a callback client. To configure its connections, use the [`Target`].
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Options {
@@ -55,23 +57,24 @@ pub struct Options {
 }
 
 impl Options {
-    /// Sets the delays before reconnects that [`Disconnected::advice`](super::Disconnected::advice) uses. Default:
+    /// Sets the reconnect delays that [`Disconnected::advice`](super::Disconnected::advice) uses. Default:
     /// [`Backoff::DEFAULT`].
     #[must_use]
     pub const fn with_backoff(self, backoff: Backoff) -> Self {
         Self { backoff, ..self }
     }
 
-    /// Sets the largest number of [infos](super::Handle::info) that may wait for the client, for example until it is
-    /// connected and logged in. Further calls fail with [`ClientSendError::Full`](crate::ClientSendError::Full).
-    /// Default: 1,024.
+    /// Sets how many [info messages](super::Handle::info) can be queued, for example while the client connects and logs
+    /// in. Default: 1,024.
+    ///
+    /// When the queue is full, `info` fails with [`ClientSendError::Full`](crate::ClientSendError::Full).
     #[must_use]
     pub const fn with_max_waiting_infos(self, max_waiting_infos: usize) -> Self {
         Self { max_waiting_infos, ..self }
     }
 
-    /// Sets whether the client logs its outages, and that it has given up. Turn this off if your callbacks report both.
-    /// Default: yes.
+    /// Sets whether the client logs its outages and its decision to give up. Turn this off if your callbacks report
+    /// both. Default: `true`.
     #[must_use]
     pub const fn with_outage_log(self, outage_log: bool) -> Self {
         Self { outage_log, ..self }

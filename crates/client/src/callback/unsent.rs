@@ -4,15 +4,17 @@ use std::collections::VecDeque;
 
 use wingbeat_websocket::{Message, OwnedMessage};
 
-/// The work that a client gives back to [`handle_unsent`](super::Client::handle_unsent). At least one of the lists has
-/// an entry. Both keep their original order, and the messages are older than the infos.
+/// The unsent work that a client passes to [`handle_unsent`](super::Client::handle_unsent).
+///
+/// At least one of the two lists is not empty. Both are in their original order, and all `messages` are older than the
+/// `infos`.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Unsent<I> {
     /// The messages that [`handle_info`](super::Client::handle_info) sent, but that were not written when their
     /// connection ended. The server may still have received the first ones, mainly over TLS, which has its own buffer.
     pub messages: Vec<OwnedMessage>,
-    /// The infos that never reached `handle_info`. Empty unless the client is ending.
+    /// The info messages that never reached `handle_info`. Empty unless the client is ending.
     pub infos: Vec<I>,
 }
 

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use http::{HeaderMap, HeaderValue, Uri};
 
-/// Stores the cookies of connections; see [`ConnectionOptions::with_cookies`](super::ConnectionOptions::with_cookies).
-/// The feature `cookies` adds `CookieJar`, which stores them in memory.
+/// A cookie store for [`ConnectionOptions::with_cookies`](super::ConnectionOptions::with_cookies).
+///
+/// The `cookies` feature of `wingbeat-client` provides `CookieJar`, which stores cookies in memory.
 pub trait Cookies: Send + Sync + 'static {
-    /// The `Cookie` header for a request to `url`; `None` if there are no cookies for it. Also called for WebSockets,
-    /// with an `http` or `https` URL.
+    /// Returns the `Cookie` header for a request to `url`, or `None` if there are no cookies for it. Also called for
+    /// WebSockets, with an `http` or `https` URL.
     fn cookies(&self, url: &Uri) -> Option<HeaderValue>;
 
     /// Called for the headers of each response and interim response from `url`, with or without `Set-Cookie`.

@@ -17,16 +17,15 @@ pub enum RequestError {
     #[error("the request cannot be sent: {0}")]
     Invalid(String),
     /// The queue of requests has reached [`max_waiting_requests`](super::ConnectionOptions::with_max_waiting_requests).
-    /// Nothing was sent. During an outage it contains the last error.
+    /// Nothing was sent. During an outage, this variant contains the last error.
     #[error("the request queue is full: {} requests are waiting{}", .0, because(.1.as_deref()))]
     TooManyWaiting(usize, Option<Arc<ConnectError>>),
-    /// There was no connection, or no free stream on it, within
-    /// [`wait_timeout`](super::ConnectionOptions::wait_timeout). The server has not processed the request. During an
-    /// outage it contains the last error.
+    /// No connection or free stream became available within [`wait_timeout`](super::ConnectionOptions::wait_timeout).
+    /// The server has not processed the request. During an outage, this variant contains the last error.
     #[error("no connection was available within {:?}{}", .0, because(.1.as_deref()))]
     NotUp(Duration, Option<Arc<ConnectError>>),
-    /// The connection was closed by the application, or no attempt to connect is left. In the second case it contains
-    /// the last error.
+    /// Your code closed the connection, or the client has given up on reconnecting. In the second case, this variant
+    /// contains the last error.
     #[error("the connection is closed{}", because(.0.as_deref()))]
     Over(Option<Arc<ConnectError>>),
     /// The HTTP/1.1 connection became a WebSocket or a [`Tunnel`](super::Tunnel), and cannot carry other requests.
@@ -35,14 +34,14 @@ pub enum RequestError {
     /// The connection was lost. The server may have received the request.
     #[error("the connection was lost: {0}")]
     Lost(String),
-    /// The server reset this stream, with an error code of HTTP/2 (RFC 9113 §7).
+    /// The server reset this stream with an HTTP/2 error code (RFC 9113 §7).
     #[error("the server reset the stream: {0}")]
     Reset(h2::Reason),
-    /// The server did not respond, or did not read the request, within this time. The request is cancelled.
+    /// The server did not respond, or did not read the request, within this time. The request is canceled.
     #[error("the server did not respond within {0:?}")]
     TimedOut(Duration),
     /// The body of the response exceeds [`max_body_bytes`](super::ConnectionOptions::with_max_body_bytes). The request
-    /// is cancelled.
+    /// is canceled.
     #[error("the body is larger than {0} bytes")]
     TooLarge(usize),
 }
@@ -72,13 +71,13 @@ pub enum Lost {
     /// long as the server serves them; waiting requests use the next connection.
     #[error("the server accepts no new requests on this connection")]
     GoAway,
-    /// The server did not answer a Ping of HTTP/2.
+    /// The server did not answer an HTTP/2 Ping.
     #[error("the server did not answer a Ping")]
     Silent,
     /// The HTTP/1.1 connection had become a WebSocket, and that ended.
     #[error("the WebSocket on the connection ended: {0}")]
     WebSocket(WebSocketEnd),
-    /// The application cancelled a request over HTTP/1.1, which is only possible by closing the connection.
+    /// The application canceled a request over HTTP/1.1, which is only possible by closing the connection.
     #[error("a request was cancelled")]
     Cancelled,
     /// The operating system or TLS reported an error, or the server violated HTTP.

@@ -19,16 +19,16 @@ use crate::websocket::end::WebSocketEnd;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(pub(super) u64);
 
-/// The version of HTTP that a connection uses.
+/// The HTTP version that a connection uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Protocol {
-    /// HTTP/1.1: one request after the other.
+    /// HTTP/1.1: one request at a time.
     Http1,
-    /// HTTP/2: many requests at the same time.
+    /// HTTP/2: many concurrent requests.
     Http2,
 }
 
-/// A change of a connection, from [`Events::recv`].
+/// A change in a connection's state, returned by [`Events::recv`].
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Event {
@@ -41,20 +41,22 @@ pub enum Event {
         /// The requests and WebSockets that ended with the connection, the oldest first. Their callers receive an
         /// error. They are not sent again.
         killed: Vec<StreamId>,
-        /// The delay before the next attempt; `None`: there will be none. If a working connection has ended normally,
-        /// the client reconnects earlier as soon as a request waits.
+        /// The delay before the next attempt, or `None` if the client has given up. If a working connection ended
+        /// normally, the client skips the rest of the delay as soon as a request is waiting.
         retry_in: Option<Duration>,
     },
-    /// An attempt to connect failed.
+    /// A connection attempt failed.
     Failed {
         /// The reason.
         error: Arc<ConnectError>,
-        /// The delay before the next attempt; `None`: there will be none.
+        /// The delay before the next attempt, or `None` if the client has given up.
         retry_in: Option<Duration>,
     },
 }
 
-/// Receives the [events](Event) of a connection. Up to 64 events wait to be read; beyond that, the oldest are dropped.
+/// Receives the [events](Event) of a connection.
+///
+/// The queue holds up to 64 unread events. After that, the oldest are dropped.
 #[derive(Debug)]
 pub struct Events(pub(super) broadcast::Receiver<Event>);
 
@@ -62,7 +64,7 @@ pub struct Events(pub(super) broadcast::Receiver<Event>);
 pub(super) const MAX_EVENTS: usize = 64;
 
 impl Events {
-    /// Waits for the next event; `None` when the connection is closed permanently. Cancel-safe.
+    /// Waits for the next event. Returns `None` when the connection is closed permanently. This method is cancel-safe.
     pub async fn recv(&mut self) -> Option<Event> {
         loop {
             match self.0.recv().await {
@@ -74,16 +76,17 @@ impl Events {
     }
 }
 
-/// An event of a connection or of its requests, for an [observer](super::ConnectionOptions::with_observer). Headers and
-/// frames are unchanged, including secrets; `Debug` leaves out the secrets in headers and URLs.
+/// An event on a connection or one of its requests, passed to an [observer](super::ConnectionOptions::with_observer).
+/// Headers and frames are passed unchanged, including any secrets, but the `Debug` output omits the secrets in headers
+/// and URLs.
 #[derive(Clone, Copy)]
 #[non_exhaustive]
 pub enum ObserverEvent<'a> {
-    /// This step of connecting begins.
+    /// This step of connecting is starting.
     Step(Step),
     /// The connection is open.
     Up(Protocol),
-    /// This request is sent. The event repeats if the server did not process it, and it is sent again.
+    /// This request is being sent. The event repeats if the client retries a request that the server didn't process.
     Request(StreamId, &'a Request<()>),
     /// The head of a response or interim response (1xx) arrived. If the response accepts a WebSocket or tunnel, the
     /// WebSocket or tunnel is open now.
@@ -96,11 +99,11 @@ pub enum ObserverEvent<'a> {
     Frame(StreamId, Direction, &'a RawFrame<'a>),
     /// A WebSocket has ended.
     WebSocketClosed(StreamId, &'a WebSocketEnd),
-    /// A request or WebSocket is finished, cancelled or failed. This is its last event.
+    /// A request or WebSocket is finished, canceled or failed. This is its last event.
     End(StreamId),
     /// The connection was lost, and with it these requests and WebSockets.
     Down(&'a Lost, &'a [StreamId]),
-    /// An attempt to connect failed.
+    /// A connection attempt failed.
     Failed(&'a ConnectError),
     /// The connection is closed permanently.
     Over,

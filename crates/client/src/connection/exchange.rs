@@ -19,12 +19,13 @@ use super::http2::Http2Body;
 use super::job::{JobReply, RequestTicket, cut};
 use super::upload::{PieceSender, UploadPiece};
 
-/// A request whose response arrives piece by piece. Unread parts block the other requests on HTTP/1.1, but not on
-/// HTTP/2.
+/// An HTTP request in progress, whose response you can read piece by piece.
 ///
-/// It ends when the response has ended and the body of the request is written, in either order. Dropping it before its
-/// end cancels the request. HTTP/2 resets the stream. HTTP/1.1 has no message for that, so the connection is closed and
-/// opened again.
+/// Over HTTP/1.1, other requests wait until you have read the response. Over HTTP/2, they continue.
+///
+/// The exchange ends once the response has ended and the request body has been written, in either order. Dropping it
+/// sooner cancels the request. Over HTTP/2, this resets the stream. HTTP/1.1 can't cancel a request, so the client
+/// closes the connection and reconnects.
 pub struct Exchange {
     ticket: RequestTicket,
     /// Passes further pieces of the request's body to the connection. `None` if no more pieces follow.
@@ -84,22 +85,22 @@ impl Exchange {
         }
     }
 
-    /// The ID of the request in the events of its connection.
+    /// Returns the ID of the request in the events of its connection.
     #[must_use]
     pub const fn id(&self) -> StreamId {
         self.ticket.id
     }
 
-    /// Waits for the next part of the response; `None` after the last one. Cancel-safe.
+    /// Waits for the next part of the response. Returns `None` after the last one. This method is cancel-safe.
     ///
-    /// A server may respond before it has read the body of the request. After a status from 200 to 299, `None` comes
-    /// only when that body is written, or an HTTP/2 server has declined the rest of it (RFC 9113 §8.1). It does not
-    /// wait for a body in pieces that you have not finished; [`finish`](Self::finish) does. After any other status, the
-    /// end of the response cancels the rest of the body.
+    /// A server may respond before it has read the body of the request. After a 2xx status, this method returns `None`
+    /// only once the request body has been written, or an HTTP/2 server has declined the rest of it (RFC 9113 §8.1). It
+    /// doesn't wait for a streamed body that you haven't finished. To wait for that, call [`finish`](Self::finish).
+    /// After any other status, the end of the response cancels the rest of the body.
     ///
     /// # Errors
-    /// The request failed, the server did not respond in time, or it reported success and the body could not be
-    /// written. No more parts follow.
+    /// Returns an error if the request failed, the server did not respond in time, or it reported success and the body
+    /// could not be written. No more parts follow.
     pub async fn recv(&mut self) -> Result<Option<Part>, RequestError> {
         if matches!(self.stage, ResponseStage::Receiving) {
             match self.recv_in_time().await.map_err(|error| self.fail(error))? {
@@ -163,15 +164,16 @@ impl Exchange {
         }
     }
 
-    /// Receives the complete response, without interim responses and trailers. Its body lacks the pieces that
-    /// [`recv`](Self::recv) has already returned. Not cancel-safe: dropping the future cancels the request.
+    /// Receives the complete response, without interim responses and trailers. The body omits any pieces that
+    /// [`recv`](Self::recv) has already returned. This method is not cancel-safe: dropping the future cancels the
+    /// request.
     ///
     /// This drops the exchange, so it cancels a body that you have not finished.
     ///
     /// # Errors
-    /// The same as [`recv`](Self::recv), and [`RequestError::TooLarge`] if the body exceeds
+    /// Returns the same errors as [`recv`](Self::recv), and [`RequestError::TooLarge`] if the body exceeds
     /// [`max_body_bytes`](super::ConnectionOptions::with_max_body_bytes). It also fails if the request has already
-    /// failed or was cancelled.
+    /// failed or was canceled.
     pub async fn response(mut self) -> Result<Response<Bytes>, RequestError> {
         if self.framing.is_complete() {
             self.try_queue_end();
@@ -206,25 +208,26 @@ impl Exchange {
         }
     }
 
-    /// Sends a piece of the body, and waits until the connection has space for it. This also works after the end
-    /// of a response with a status from 200 to 299. Not cancel-safe: part of it may have been sent.
+    /// Sends a piece of the body, and waits until the connection has space for it. This also works after the end of a
+    /// response with a 2xx status. This method is not cancel-safe: part of it may have been sent.
     ///
     /// # Errors
-    /// The request has failed, the body was [finished](Self::finish) or would exceed its `Content-Length`, or the
-    /// server did not read in time. If the server has stopped the upload, you can still receive its response.
+    /// Returns an error if the request has failed, the body was [finished](Self::finish) or would exceed its
+    /// `Content-Length`, or the server did not read in time. If the server has stopped the upload, you can still
+    /// receive its response.
     pub async fn send(&mut self, data: Bytes) -> Result<(), RequestError> {
         self.send_piece(UploadPiece::Data(data)).await
     }
 
     /// Ends the body, with trailers if there are any, and waits until all of it is written to the socket.
     ///
-    /// Over HTTP/1.1, a request with trailers must name them in its header `Trailer`, and must have no
+    /// Over HTTP/1.1, a request with trailers must name them in its `Trailer` header, and must have no
     /// `Content-Length`.
     ///
     /// # Errors
-    /// The same as [`send`](Self::send), and [`RequestError::Invalid`] if the body is shorter than its
-    /// `Content-Length`, or the trailers cannot be sent. This call has then not ended the body.
-    /// The server may already have the request, without the trailers.
+    /// Returns the same errors as [`send`](Self::send), and [`RequestError::Invalid`] if the body is shorter than its
+    /// `Content-Length`, or the trailers cannot be sent. In that case, the body stays open. The server may already have
+    /// the request, without the trailers.
     pub async fn finish(&mut self, trailers: Option<HeaderMap>) -> Result<(), RequestError> {
         let trailers = trailers.filter(|trailers| !trailers.is_empty());
         self.framing.check_end(trailers.as_ref(), self.ticket.protocol().unwrap_or(Protocol::Http1))?;

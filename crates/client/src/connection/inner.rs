@@ -110,13 +110,14 @@ impl ConnectionInner {
 pub struct ConnectionStatus {
     /// Whether the connection is open.
     pub state: State,
-    /// The version of HTTP; `None` while there is no open connection.
+    /// The HTTP version, or `None` while there is no open connection.
     pub protocol: Option<Protocol>,
-    /// The address of the server or of the first proxy; `None` for a Unix socket, or without an open connection.
+    /// The address of the server or of the first proxy. It is `None` for a Unix socket, and while there is no open
+    /// connection.
     pub peer_addr: Option<SocketAddr>,
     /// The proxies, the nearest first, as `host:port`.
     pub proxies: Vec<String>,
-    /// Whether the server supports WebSockets over HTTP/2 (RFC 8441 §3); `None` while that is unknown.
+    /// Whether the server supports WebSockets over HTTP/2 (RFC 8441 §3), or `None` while that is unknown.
     pub takes_websockets: Option<bool>,
     /// The number of running requests and WebSockets.
     pub streams: usize,

@@ -15,8 +15,10 @@ use super::cookies::Cookies;
 /// The minimum number of cookies that a browser should store (RFC 6265 §6.1).
 const MAX_COOKIES: usize = 3000;
 
-/// Stores cookies in memory, with the crate `cookie_store`. Respects Domain, Path, Secure, Expires and Max-Age. Several
-/// connections can share one jar. It holds 3,000 cookies and then forgets the oldest.
+/// An in-memory cookie store, based on the `cookie_store` crate.
+///
+/// It respects the `Domain`, `Path`, `Secure`, `Expires` and `Max-Age` attributes. Several connections can share one
+/// jar. The jar holds up to 3,000 cookies, and after that it drops the oldest.
 #[derive(Default)]
 pub struct CookieJar(Mutex<Jar>);
 

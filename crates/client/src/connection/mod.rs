@@ -1,5 +1,7 @@
-//! An HTTP connection to one server that reconnects, for requests and WebSockets. A request goes to the next connection
-//! only if it was not sent yet, or in the cases that [`Connection::request`] lists.
+//! An HTTP connection to one server that carries requests and WebSockets, and reconnects automatically.
+//!
+//! Start with [`Connection`]. After a reconnect, the client sends only the requests that it hadn't sent yet, and those
+//! that [`Connection::request`] says are safe to retry.
 //!
 //! # Coming from Gun
 //!
@@ -74,17 +76,7 @@ use crate::websocket::WebSocket;
 use crate::websocket::end::WebSocketEnd;
 use crate::websocket::options::WebSocketOptions;
 
-/// An HTTP connection to one server. After a loss it reconnects, and requests wait meanwhile. HTTP/1.1 carries one
-/// request at a time, HTTP/2 many; both carry WebSockets.
-///
-/// Clones share the connection. It closes when the last clone is dropped: WebSockets send Close 1001, running requests
-/// may finish, and HTTP/2 sends GOAWAY. Requests and WebSockets that are still open end after
-/// [`close_timeout`](ConnectionOptions::with_close_timeout) without any transfer of data. So keep a clone as long as
-/// you use a WebSocket of the connection.
-///
-/// Healthy servers end connections, too: they close an idle one, answer with `Connection: close`, or send GOAWAY. If a
-/// request is waiting, the client then reconnects at once, and otherwise after the usual delay. It always waits if the
-/// connection has ended in its first second without a response. [`Retry`] says which endings count as failures.
+/// An HTTP connection to one server that carries requests and WebSockets, and reconnects automatically.
 ///
 /// ```no_run
 /// use wingbeat_client::connection::{Connection, ConnectionOptions, Event};
@@ -101,6 +93,42 @@ use crate::websocket::options::WebSocketOptions;
 /// # Ok(())
 /// # }
 /// ```
+///
+/// The client has no connection pool and doesn't follow redirects.
+///
+/// | to | use |
+/// |---|---|
+/// | send a request | [`get`](Self::get) or [`request`](Self::request) |
+/// | stream an upload or download | [`request_in_pieces`](Self::request_in_pieces), then `send`, `finish` and `recv` on the [`Exchange`] |
+/// | open a WebSocket | [`websocket`](Self::websocket) |
+/// | reopen a WebSocket whenever it is lost | [`keep_websocket`](Self::keep_websocket) |
+/// | connect through HTTP or SOCKS5 proxies | [`ConnectionOptions::with_proxy`] |
+/// | store cookies | [`ConnectionOptions::with_cookies`] |
+///
+/// # HTTP versions
+/// Over HTTP/2, requests and WebSockets run concurrently (RFC 8441). Over HTTP/1.1, requests run one at a time, and a
+/// WebSocket takes over the entire connection. While that WebSocket is open, requests fail with
+/// [`RequestError::Taken`].
+///
+/// If a server doesn't accept WebSockets over HTTP/2, opening one fails with `InvalidRequest::NoExtendedConnect`. Use
+/// [`Protocols::Http1`] for that server.
+///
+/// # Reconnecting
+/// While the server is unreachable, the client retries with exponential backoff and logs the outage. It gives up on a
+/// permanent error, such as an untrusted certificate. A request waits for the connection for up to
+/// [`wait_timeout`](ConnectionOptions::wait_timeout), and then fails with the latest cause.
+///
+/// Healthy servers also end connections: they close idle ones, respond with `Connection: close`, or send GOAWAY. The
+/// client then reconnects immediately if a request is waiting, and after the usual delay otherwise. It always waits if
+/// the connection ended within its first second without a response. See [`Retry`] for which cases count as failures.
+///
+/// # Closing
+/// Clones share the connection, which closes when the last clone is dropped. **Hold on to a clone while you use one of
+/// the connection's WebSockets.**
+///
+/// When the connection closes, its WebSockets send a Close frame with code 1001, running requests may finish, and
+/// HTTP/2 sends GOAWAY. Requests and WebSockets that are still open end once they have transferred no data for
+/// [`close_timeout`](ConnectionOptions::with_close_timeout).
 #[derive(Clone)]
 pub struct Connection {
     inner: Arc<ConnectionInner>,
@@ -117,14 +145,17 @@ impl Drop for CloseOnDrop {
 }
 
 impl Connection {
-    /// Opens a connection to the server at `url`, such as `https://example.org:8443`. `wss` means `https`, `ws` means
-    /// `http`, and a host without a scheme means `https`. Returns at once: a task connects and reports with [`Events`].
+    /// Opens a connection to the server at `url`, such as `https://example.org:8443`.
+    ///
+    /// This function returns immediately. A background task connects and reports its progress through [`Events`].
+    ///
+    /// The `wss` scheme means `https`, and `ws` means `http`. A host without a scheme uses `https`.
     ///
     /// # Errors
-    /// The URL is invalid, or has a path. Pass the path with each request instead.
+    /// Returns an error if the URL is invalid, or has a path. Pass the path with each request instead.
     ///
     /// # Panics
-    /// Panics outside of a tokio runtime.
+    /// Panics if called outside a tokio runtime.
     pub fn open(url: &str, options: ConnectionOptions) -> Result<(Self, Events), InvalidOrigin> {
         let (origin, authorization) = parse_origin(url)?;
         let inner = Arc::new(ConnectionInner::new(origin, authorization, options));
@@ -133,10 +164,8 @@ impl Connection {
         Ok((Self { _owner: Arc::new(CloseOnDrop(inner.clone())), inner }, Events(receiver)))
     }
 
-    /// Sends a request with its complete body when the connection is open. Returns an [`Exchange`], which receives the
-    /// response piece by piece. The URI is usually a path. If it has a host, the request names that host, but still
-    /// goes to this connection's server. The credentials of the connection's URL and the stored cookies are sent only
-    /// if the request names the host and port of that URL. Cancel-safe: dropping the future cancels the request.
+    /// Sends a request with its complete body, once the connection is open. Returns an [`Exchange`] for reading the
+    /// response.
     ///
     /// ```no_run
     /// use wingbeat_client::http::Request;
@@ -149,28 +178,43 @@ impl Connection {
     /// # }
     /// ```
     ///
-    /// The client adds `Content-Length`. If the request has this header, its value must be the length of the body.
+    /// The client adds the `Content-Length` header. If you set it yourself, it must match the length of the body.
     ///
-    /// The request is sent again, within [`wait_timeout`](ConnectionOptions::wait_timeout), only in these cases:
+    /// The URI is usually a path that starts with `/`. If it includes a host, the request names that host but still
+    /// goes to this connection's server. Stored cookies and the credentials in the connection's URL are sent only if
+    /// the request names the host and port of that URL.
     ///
-    /// - Over HTTP/2, the server has said with GOAWAY or `REFUSED_STREAM` that it did not process it (RFC 9113 §8.7).
-    /// - Over HTTP/1.1, the server has reset the TCP connection before any byte of a response, which it does when it
-    ///   closes a connection without reading the request. This holds once, and only for GET, HEAD, OPTIONS and TRACE.
+    /// This method is cancel-safe: dropping the future cancels the request.
+    ///
+    /// # Retries
+    /// Retrying a request isn't always safe: it could place the same order twice, for example. The client retries only
+    /// within [`wait_timeout`](ConnectionOptions::wait_timeout), and only in these cases:
+    ///
+    /// - Over HTTP/2, a GOAWAY or `REFUSED_STREAM` shows that the server didn't process the request (RFC 9113 §8.7).
+    /// - Over HTTP/1.1, the server resets the TCP connection before the response begins, as it does when it closes a
+    ///   connection without reading the request. The client retries only once, and only GET, HEAD, OPTIONS and TRACE
+    ///   requests.
+    ///
+    /// Any other interrupted request fails with [`RequestError::Lost`] or [`RequestError::Reset`], and your code
+    /// decides whether to retry. For example, a POST over HTTP/1.1 can fail this way when nginx reloads.
     ///
     /// # Errors
-    /// The request was not sent.
+    /// Returns an error if the request was not sent.
     pub async fn request(&self, request: Request<impl Into<Bytes>>) -> Result<Exchange, RequestError> {
         let (parts, body) = request.into_parts();
         self.send(Request::from_parts(parts, ()), Upload::Whole(body.into()), None).await
     }
 
-    /// The same as [`request`](Self::request), but you send the body with [`Exchange::send`] and end it with
-    /// [`Exchange::finish`]. Only HTTP/2 sends such a request again, and only within the first MiB of its body.
-    /// You can go on sending after the end of a response with a status from 200 to 299.
-    /// The body needs no `Content-Length`, unless the server has answered with HTTP/1.0 on this connection.
+    /// Like [`request`](Self::request), but lets you stream the body with [`Exchange::send`] and end it with
+    /// [`Exchange::finish`].
+    ///
+    /// You can keep sending after a response with a 2xx status has ended. The body needs no `Content-Length`, unless
+    /// the server has responded with HTTP/1.0 on this connection.
+    ///
+    /// The client retries a streamed request only over HTTP/2, and only within the first MiB of its body.
     ///
     /// # Errors
-    /// The request was not sent.
+    /// Returns an error if the request was not sent.
     pub async fn request_in_pieces(&self, request: Request<()>) -> Result<Exchange, RequestError> {
         let (upload, pieces) = Upload::in_pieces();
         self.send(request, upload, Some(pieces)).await
@@ -179,16 +223,20 @@ impl Connection {
     /// Sends a GET request for `path`, and returns the complete response.
     ///
     /// # Errors
-    /// `path` does not start with `/`, or there was no complete response. A 4xx or 5xx status is not an error.
+    /// Returns an error if `path` does not start with `/`, or there was no complete response. A 4xx or 5xx status is
+    /// not an error.
     pub async fn get(&self, path: &str) -> Result<Response<Bytes>, RequestError> {
         let request = Request::get(path).body(Bytes::new());
         let request = request.map_err(|error| RequestError::Invalid(error.to_string()))?;
         self.request(request).await?.response().await
     }
 
-    /// Opens a WebSocket at `path` when the connection is open. Over HTTP/1.1 the WebSocket takes the whole connection,
-    /// which reconnects afterwards; over HTTP/2 it takes one stream (RFC 8441). It ends with the connection.
-    /// Cancel-safe: dropping the future cancels the request.
+    /// Opens a WebSocket at `path`, once the connection is open.
+    ///
+    /// Over HTTP/1.1, the WebSocket takes over the entire connection, which reconnects after the WebSocket closes. Over
+    /// HTTP/2, it uses one stream (RFC 8441). The WebSocket ends when the connection does.
+    ///
+    /// This method is cancel-safe: dropping the future cancels the request.
     ///
     /// ```no_run
     /// use wingbeat_client::connection::{Connection, ConnectionOptions};
@@ -203,19 +251,22 @@ impl Connection {
     /// ```
     ///
     /// # Errors
-    /// The same as [`WebSocket::connect`], and [`ConnectError::Stream`] if the request could not be sent or `path`
-    /// does not start with `/`.
+    /// Returns the same errors as [`WebSocket::connect`], and [`ConnectError::Stream`] if the request could not be sent
+    /// or `path` does not start with `/`.
     pub async fn websocket(&self, path: &str, options: &WebSocketOptions) -> Result<WebSocket, ConnectError> {
         self.inner.websocket(path, options).await
     }
 
-    /// The same as [`websocket`](Self::websocket), but the WebSocket reopens after it was lost. After each reopening,
-    /// the client calls `resume` with the new WebSocket and with how the previous one ended. No message is received
-    /// before this call. Use it, for example, to tell the server where to continue. Unless the WebSocket must share
-    /// this connection, use [`PersistentWebSocket`](crate::PersistentWebSocket), which can also renew a token.
+    /// Like [`websocket`](Self::websocket), but reopens the WebSocket whenever it is lost.
+    ///
+    /// Each time it reopens, the client calls `resume` with the new WebSocket and the reason the previous one ended,
+    /// before it receives any message. Use `resume` to tell the server where to continue, for example.
+    ///
+    /// Unless the WebSocket must share this connection, prefer [`PersistentWebSocket`](crate::PersistentWebSocket),
+    /// which can also renew a token.
     ///
     /// # Errors
-    /// The same as [`websocket`](Self::websocket), for the first WebSocket.
+    /// Returns the same errors as [`websocket`](Self::websocket), for the first WebSocket.
     pub async fn keep_websocket(
         &self,
         path: &str,
@@ -225,42 +276,44 @@ impl Connection {
         ReconnectingWebSocket::open(self.inner.clone(), path.to_owned(), options, Box::new(resume)).await
     }
 
-    /// Opens a [`Tunnel`]: a byte stream through a proxy, or in another protocol.
+    /// Opens a [`Tunnel`]: a byte stream through a proxy, or in a protocol other than HTTP.
     ///
     /// Over HTTP/1.1 `request` is a CONNECT (RFC 9110 §9.3.6) or has an `Upgrade` header, and the tunnel takes the
-    /// whole connection. Over HTTP/2 `request` is a CONNECT, and the tunnel takes one stream. Cancel-safe: dropping the
-    /// future cancels the request.
+    /// whole connection. Over HTTP/2 `request` is a CONNECT, and the tunnel takes one stream. This method is
+    /// cancel-safe: dropping the future cancels the request.
     ///
     /// To run another [`Connection`] through this tunnel, open the tunnel in its
     /// [connector](crate::DialOptions::with_connector).
     ///
     /// # Errors
-    /// The same as [`websocket`](Self::websocket).
+    /// Returns the same errors as [`websocket`](Self::websocket).
     pub async fn tunnel(&self, request: Request<()>) -> Result<Tunnel, ConnectError> {
         self.inner.tunnel(request).await
     }
 
-    /// Sends a Ping of HTTP/2, and returns the round-trip time. `None` if the connection is not open, uses HTTP/1.1,
-    /// which has no Ping, or is lost meanwhile. For WebSockets there is [`WebSocket::rtt`].
+    /// Sends an HTTP/2 Ping and returns the round-trip time.
+    ///
+    /// Returns `None` if the connection isn't open, is lost before the response, or uses HTTP/1.1, which has no Pings.
+    /// For a WebSocket, use [`WebSocket::rtt`].
     pub async fn ping(&self) -> Option<Duration> {
         self.inner.link()?.ping().await
     }
 
-    /// The current state of the connection.
+    /// Returns the current state of the connection.
     #[must_use]
     pub fn info(&self) -> ConnectionStatus {
         self.inner.info()
     }
 
-    /// Closes the connection for all clones, as dropping the last of them does, and waits until it is closed.
-    /// Cancel-safe: closing continues without the future.
+    /// Closes the connection for all clones, as dropping the last of them does, and waits until it is closed. This
+    /// method is cancel-safe: the connection closes even if you drop the future.
     pub async fn close(&self) {
         self.inner.close();
         self.closed().await;
     }
 
-    /// Waits until the connection is closed permanently. If it closed because no attempt to connect was left, returns
-    /// the last error.
+    /// Waits until the connection is closed permanently. If it closed because the client gave up on reconnecting,
+    /// returns the last error.
     pub async fn closed(&self) -> Option<Arc<ConnectError>> {
         let mut phase = self.inner.phase.subscribe();
         let over = phase.wait_for(|phase| matches!(phase, DriverPhase::Over(_))).await;

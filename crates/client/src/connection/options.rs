@@ -40,70 +40,76 @@ pub struct ConnectionOptions {
 }
 
 impl ConnectionOptions {
-    /// Sets addresses, proxies, TLS and the timeouts of connecting.
+    /// Sets how to reach the server: its addresses, proxies, TLS and connection timeouts.
     #[must_use]
     pub fn with_dial(self, dial: DialOptions) -> Self {
         Self { dial, ..self }
     }
 
-    /// Sets the trusted authorities and the client certificate.
+    /// Sets the trusted certificate authorities and the client certificate.
     #[must_use]
     pub fn with_tls(self, tls: TlsOptions) -> Self {
         Self { dial: self.dial.with_tls(tls), ..self }
     }
 
-    /// Adds a proxy. The connection goes through the proxies in the order of the calls.
+    /// Adds a proxy. If you add several, the connection passes through them in the order you added them.
     #[must_use]
     pub fn with_proxy(self, proxy: Proxy) -> Self {
         Self { dial: self.dial.with_proxy(proxy), ..self }
     }
 
-    /// Sets whether to use the proxy in environment variables if no other is set; see [`Proxy::from_environment`].
+    /// Sets whether to read the proxy from environment variables when no other proxy is set. Default: `false`.
+    ///
+    /// See [`Proxy::from_environment`] for the variables. If one is set but unusable, the connection attempt fails
+    /// instead of falling back to a direct connection.
     #[must_use]
     pub fn with_proxy_from_environment(self, proxy_from_environment: bool) -> Self {
         Self { dial: self.dial.with_proxy_from_environment(proxy_from_environment), ..self }
     }
 
-    /// Sets how long a request may wait for the connection or for a free stream.
+    /// Sets how long a request can wait for the connection or for a free stream. Default: 30 s.
     #[must_use]
     pub fn with_wait_timeout(self, wait_timeout: Duration) -> Self {
         Self { wait_timeout, ..self }
     }
 
-    /// Sets how long the head of a response may take, including interim responses. Default: 30 s.
+    /// Sets how long to wait for a response's status and headers, including any interim responses. Default: 30 s.
     #[must_use]
     pub fn with_response_timeout(self, response_timeout: Duration) -> Self {
         Self { response_timeout, ..self }
     }
 
-    /// Sets how long running requests may go without sending or receiving a byte after the application has closed the
-    /// connection. Then they are canceled. Default: 15 s.
+    /// Sets how long a running request can stay idle after you close the connection. Default: 15 s.
+    ///
+    /// A request that neither sends nor receives a byte for this long is canceled.
     #[must_use]
     pub fn with_close_timeout(self, close_timeout: Duration) -> Self {
         Self { close_timeout, ..self }
     }
 
-    /// Sets the longest total time for running requests after the connection was closed, even if data is still
-    /// transferred; `None`: no limit. Default: 10 min.
+    /// Sets how long running requests can continue after you close the connection, even if they are still transferring
+    /// data. Default: 10 min. `None` means no limit.
     #[must_use]
     pub fn with_delivery_timeout(self, delivery_timeout: impl Into<Option<Duration>>) -> Self {
         Self { delivery_timeout: delivery_timeout.into(), ..self }
     }
 
-    /// Sets the version of HTTP. Default: HTTP/2 if the server selects it in the TLS handshake, otherwise HTTP/1.1.
+    /// Sets the HTTP version. Default: HTTP/2 if the server selects it in the TLS handshake, otherwise HTTP/1.1.
     #[must_use]
     pub fn with_protocols(self, protocols: Protocols) -> Self {
         Self { protocols, ..self }
     }
 
-    /// Sets whether and when to reconnect. Default: with growing delays, for as long as the server is away.
+    /// Sets whether and when to reconnect. Default: reconnect with growing delays for as long as the server is
+    /// unreachable.
     #[must_use]
     pub fn with_retry(self, retry: Retry) -> Self {
         Self { retry, ..self }
     }
 
-    /// Sets when to send Pings of HTTP/2; `None`: never. HTTP/1.1 has no Ping. Default: every 30 s, with a timeout of
-    /// 60 s.
+    /// Sets when to send HTTP/2 Pings, or disables them with `None`. Default: every 30 s, with a timeout of 60 s.
+    ///
+    /// The client reconnects if the server sends nothing within the timeout after a Ping. HTTP/1.1 has no Pings.
     #[must_use]
     pub fn with_keep_alive(self, keep_alive: impl Into<Option<PingOptions>>) -> Self {
         Self { keep_alive: keep_alive.into(), ..self }
@@ -116,8 +122,9 @@ impl ConnectionOptions {
         Self { cookies: Some(CookieKeeper(cookies)), ..self }
     }
 
-    /// Sets whether to log outages, and the end of the attempts to reconnect. With [`Retry::never`], the waiting
-    /// requests get the error instead. Default: yes.
+    /// Sets whether the client logs its outages and its decision to give up. Default: `true`.
+    ///
+    /// With [`Retry::never`], the waiting requests receive the error instead.
     #[must_use]
     pub fn with_outage_log(self, outage_log: bool) -> Self {
         Self { outage_log, ..self }
@@ -130,49 +137,56 @@ impl ConnectionOptions {
         Self { observer: Some(Observer(Arc::new(observer))), ..self }
     }
 
-    /// Sets how long the next piece of a response body may take. Default: 30 s.
+    /// Sets how long to wait for each piece of a response body. Default: 30 s.
     #[must_use]
     pub fn with_body_timeout(self, body_timeout: Duration) -> Self {
         Self { body_timeout, ..self }
     }
 
-    /// Sets how long the server may read nothing of a request body. Default: 15 s.
+    /// Sets how long the server can go without reading any of a request body. Default: 15 s.
     #[must_use]
     pub fn with_write_timeout(self, write_timeout: Duration) -> Self {
         Self { write_timeout, ..self }
     }
 
-    /// Sets how many requests may wait for the connection or for a free stream. More fail with
-    /// [`RequestError::TooManyWaiting`](super::RequestError::TooManyWaiting). Default: 1000.
+    /// Sets how many requests can wait for the connection or for a free stream. Default: 1,000.
+    ///
+    /// Above the limit, requests fail with [`RequestError::TooManyWaiting`](super::RequestError::TooManyWaiting).
     #[must_use]
     pub fn with_max_waiting_requests(self, max_waiting_requests: usize) -> Self {
         Self { max_waiting_requests, ..self }
     }
 
-    /// Sets the largest number of parallel streams over HTTP/2. The server may allow fewer. More requests wait.
-    /// Default: 100.
+    /// Sets the maximum number of concurrent HTTP/2 streams. Default: 100.
+    ///
+    /// The server may allow fewer. Above the limit, requests wait for a free stream.
     #[must_use]
     pub fn with_max_streams(self, max_streams: u16) -> Self {
         Self { max_streams, ..self }
     }
 
-    /// Sets how much unread data one HTTP/2 stream may buffer, in bytes. At the limit the server stops sending on this
-    /// stream, and others continue. A connection buffers at most `max_streams` times as much. Each unread DATA frame
-    /// also takes about 250 bytes of memory; the connection ends if that adds up to 1,024 times this limit. Default: 1
-    /// MiB.
+    /// Sets how many bytes of unread data one HTTP/2 stream can buffer. Default: 1 MiB.
+    ///
+    /// At the limit, the server stops sending on that stream while other streams continue. A connection buffers at most
+    /// `max_streams` times this amount.
+    ///
+    /// Each unread DATA frame also takes about 250 bytes of memory. The connection ends if this overhead reaches 1,024
+    /// times the limit.
     #[must_use]
     pub fn with_max_unread_bytes(self, max_unread_bytes: u32) -> Self {
         Self { max_unread_bytes, ..self }
     }
 
-    /// Sets the largest head of a response, in bytes. A larger one is an error. Default: 64 KiB.
+    /// Sets the maximum size of a response's status and headers, in bytes. Default: 64 KiB. Above the limit, the
+    /// request fails.
     #[must_use]
     pub fn with_max_head_bytes(self, max_head_bytes: u32) -> Self {
         Self { max_head_bytes, ..self }
     }
 
-    /// Sets the largest body that [`Exchange::response`](super::Exchange::response) and
-    /// [`Connection::get`](super::Connection::get) accept, in bytes. A larger one is an error. Default: 16 MiB.
+    /// Sets the maximum size of a body that [`Exchange::response`](super::Exchange::response) and
+    /// [`Connection::get`](super::Connection::get) accept, in bytes. Default: 16 MiB. Above the limit, the request
+    /// fails.
     #[must_use]
     pub fn with_max_body_bytes(self, max_body_bytes: usize) -> Self {
         Self { max_body_bytes, ..self }
@@ -204,7 +218,7 @@ impl Default for ConnectionOptions {
     }
 }
 
-/// The version of HTTP that a connection uses.
+/// The HTTP version that a connection uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Protocols {
     /// The version that the server selects in the TLS handshake (ALPN), HTTP/2 if it can. Without TLS, HTTP/1.1.
@@ -228,18 +242,18 @@ pub struct Retry {
 type RetryDecision = Arc<dyn Fn(&Failure<'_>) -> Option<Duration> + Send + Sync>;
 
 impl Retry {
-    /// Tries to reconnect up to `max_retries` times in a row, with the delays of `backoff`. The default is
-    /// [`Backoff::DEFAULT`] and `u32::MAX`, which means no limit.
+    /// Creates a policy that reconnects up to `max_retries` times in a row, with the delays of `backoff`. The default
+    /// policy uses [`Backoff::DEFAULT`] and `u32::MAX`, which means no limit.
     ///
-    /// The count restarts after a connection that lasted 5 s, carried a response, ended with GOAWAY, or was closed by
-    /// the server after 1 s or more without a request. After an error that is not
-    /// [transient](ConnectError::is_transient) there is no further attempt.
+    /// The count resets after a connection that lasted 5 s, carried a response, or ended with GOAWAY. It also resets if
+    /// the server closes a connection after 1 s or more without a request. The client never retries after an error that
+    /// isn't [transient](ConnectError::is_transient).
     #[must_use]
     pub const fn new(backoff: Backoff, max_retries: u32) -> Self {
         Self { backoff, max_retries, decide: None }
     }
 
-    /// Never reconnects.
+    /// Creates a policy that never reconnects.
     #[must_use]
     pub const fn never() -> Self {
         Self::new(Backoff::DEFAULT, 0)
@@ -277,15 +291,15 @@ impl fmt::Debug for Retry {
     }
 }
 
-/// A failure, as the argument of [`Retry::with_decision`].
+/// A failure that is passed to the function of [`Retry::with_decision`].
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Failure<'a> {
     /// The number of the next attempt since the last success, counted from 1.
     pub attempt: u32,
-    /// The error of a failed attempt; `None` if an open connection was lost.
+    /// The error of a failed attempt, or `None` if an open connection was lost.
     pub error: Option<&'a ConnectError>,
-    /// The recommended delay; `None` if no attempt is left.
+    /// The recommended delay, or `None` if no attempt is left.
     pub delay: Option<Duration>,
 }
 

@@ -17,15 +17,17 @@ use crate::websocket::WebSocket;
 use crate::websocket::end::{EndCause, WebSocketEnd};
 use crate::websocket::options::WebSocketOptions;
 
-/// A WebSocket that reopens after it was lost, alone or with its connection; see
+/// A WebSocket that reopens whenever it or its connection is lost. Create one with
 /// [`Connection::keep_websocket`](super::Connection::keep_websocket).
 ///
-/// It ends when the application closes it, or when the connection's [`Retry`](super::Retry) allows no further attempt. The
-/// delays are those of `Retry`, too, and start again after a WebSocket that lasted 5 s. The count for `max_retries` also starts
-/// again after a received message. Messages are never repeated, and sending fails while there is no WebSocket: only the
-/// application knows which messages are still valid.
+/// It ends when you close it, or when the connection's [`Retry`](super::Retry) policy allows no more attempts. That
+/// policy also sets the delays, which reset once a WebSocket has lasted 5 s. The count for `max_retries` also resets
+/// whenever a message arrives.
 ///
-/// It logs each outage, and an end that the application has not requested.
+/// Sending fails while the WebSocket is down, and messages are never resent, because only your application knows which
+/// ones are still valid.
+///
+/// The client logs each outage. It also logs when the WebSocket ends for good, unless you closed it.
 pub struct ReconnectingWebSocket {
     inner: Arc<ConnectionInner>,
     path: String,
@@ -85,9 +87,13 @@ impl ReconnectingWebSocket {
         })
     }
 
-    /// Waits for the next message, and reopens the WebSocket if needed. `None` when it ended permanently:
-    /// [`closed`](Self::closed) says how the last WebSocket ended, and [`error`](Self::error) why none followed.
-    /// Cancel-safe: dropping the future loses no message, and the next call continues a started attempt.
+    /// Waits for the next message, reopening the WebSocket if needed.
+    ///
+    /// Returns `None` once the WebSocket has ended for good. [`closed`](Self::closed) then tells you how the last
+    /// WebSocket ended, and [`error`](Self::error) tells you why it wasn't reopened.
+    ///
+    /// This method is cancel-safe: dropping the future loses no message, and the next call continues any attempt in
+    /// progress.
     pub async fn recv(&mut self) -> Option<OwnedMessage> {
         loop {
             if let Some(reopening) = &mut self.reopening {
@@ -150,7 +156,7 @@ impl ReconnectingWebSocket {
     /// Sends a message, and waits until it is written, like [`WebSocket::send`].
     ///
     /// # Errors
-    /// The same as [`WebSocket::send`], and [`ClientSendError::Closed`] while there is no WebSocket.
+    /// Returns the same errors as [`WebSocket::send`], and [`ClientSendError::Closed`] while there is no WebSocket.
     pub async fn send(&mut self, message: Message<'_>) -> Result<(), ClientSendError> {
         self.socket.send(message).await
     }
@@ -164,19 +170,19 @@ impl ReconnectingWebSocket {
         }
     }
 
-    /// The current WebSocket, or the last one while there is none.
+    /// Returns the current WebSocket, or the last one while there is none.
     pub const fn socket(&mut self) -> &mut WebSocket {
         &mut self.socket
     }
 
-    /// How the current or last WebSocket ended; `None` while it is open.
+    /// Returns how the current or last WebSocket ended, or `None` while it is open.
     #[must_use]
     pub fn closed(&self) -> Option<&WebSocketEnd> {
         self.socket.outcome()
     }
 
-    /// The error that ended the attempts to reopen the WebSocket. `None` if the last WebSocket was closed
-    /// intentionally.
+    /// Returns the error that ended the attempts to reopen the WebSocket. Returns `None` if the last WebSocket was
+    /// closed intentionally.
     #[must_use]
     pub const fn error(&self) -> Option<&ConnectError> {
         self.error.as_ref()

@@ -13,7 +13,7 @@ use wingbeat_websocket::hooks::redact::Redacted;
 
 use super::job::{RequestTicket, UpgradedStream};
 
-/// A byte stream through a proxy, or in another protocol than HTTP; see
+/// A byte stream through a proxy, or in a protocol other than HTTP. Open one with
 /// [`Connection::tunnel`](super::Connection::tunnel). It ends with its connection.
 pub struct Tunnel {
     upgraded: UpgradedStream,
@@ -26,7 +26,7 @@ impl Tunnel {
         Self { upgraded, response, ticket }
     }
 
-    /// The response that accepted the tunnel.
+    /// Returns the response that accepted the tunnel.
     #[must_use]
     pub const fn response(&self) -> &Response<()> {
         &self.response

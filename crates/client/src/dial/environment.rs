@@ -9,8 +9,8 @@ use super::proxy::{InvalidProxy, Proxy};
 use crate::uri::parse_uri;
 
 impl Proxy {
-    /// The proxy for the server at `url` in environment variables; `None` if there is none. The path of `url` does not
-    /// matter.
+    /// Returns the proxy that environment variables specify for the server at `url`, or `None` if there is none. The
+    /// path of `url` does not matter.
     ///
     /// | variable | used for |
     /// |---|---|
@@ -19,17 +19,19 @@ impl Proxy {
     /// | `all_proxy` | both, if their own variable is missing |
     /// | `no_proxy` | hosts that need no proxy |
     ///
-    /// `no_proxy` is a list with commas. A name includes its subdomains. An IP address has no brackets, and may be a
-    /// network such as `10.0.0.0/8`. If the whole value is `*`, no server needs a proxy; there are no other wildcards.
+    /// `no_proxy` is a comma-separated list. A name includes its subdomains. An IP address has no brackets, and may be
+    /// a network such as `10.0.0.0/8`. If the whole value is `*`, no server needs a proxy; there are no other
+    /// wildcards.
     ///
     /// Lower-case names take precedence over upper-case ones. A value without a scheme means `http://`. In a CGI
-    /// program (`REQUEST_METHOD` is set), `HTTP_PROXY` is ignored.
-    /// [`DialOptions::with_proxy_from_environment`] reads the variables at each attempt to connect.
+    /// program (`REQUEST_METHOD` is set), `HTTP_PROXY` is ignored. [`DialOptions::with_proxy_from_environment`] reads
+    /// the variables at each connection attempt.
     ///
     /// [`DialOptions::with_proxy_from_environment`]: super::DialOptions::with_proxy_from_environment
     ///
     /// # Errors
-    /// The variable for this server contains something that [`Proxy::parse`] does not accept, or `url` is invalid.
+    /// Returns an error if the variable for this server contains something that [`Proxy::parse`] does not accept, or
+    /// `url` is invalid.
     pub fn from_environment(url: &str) -> Result<Option<Self>, InvalidProxy> {
         let (server, _) = parse_uri(url).map_err(|_| InvalidProxy("no URL of a server"))?;
         Self::for_server(&server)

@@ -36,7 +36,7 @@ pub(crate) const H2: &[u8] = b"h2";
 /// The ALPN name of HTTP/1.1 (RFC 7301 §6).
 pub(crate) const HTTP_11: &[u8] = b"http/1.1";
 
-/// How to reach a server: addresses, proxies, TLS and the timeouts of these steps.
+/// Options for reaching a server: its addresses, proxies, TLS, and the timeout of each connection step.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct DialOptions {
@@ -54,22 +54,24 @@ pub struct DialOptions {
 }
 
 impl DialOptions {
-    /// Sets the trusted authorities and the client certificate, for `wss://` and `https://` URLs and for `https://`
-    /// proxies. Default: [`TlsOptions::system`].
+    /// Sets the trusted certificate authorities and the client certificate, for `wss://` and `https://` URLs and for
+    /// `https://` proxies. Default: [`TlsOptions::system`].
     #[must_use]
     pub fn with_tls(self, tls: TlsOptions) -> Self {
         Self { tls, ..self }
     }
 
-    /// Adds a proxy. The connection goes through the proxies in the order of the calls.
+    /// Adds a proxy. If you add several, the connection passes through them in the order you added them.
     #[must_use]
     pub fn with_proxy(mut self, proxy: Proxy) -> Self {
         self.proxies.push(proxy);
         self
     }
 
-    /// Sets whether to use the proxy in environment variables if no other is set; see [`Proxy::from_environment`].
-    /// Default: no.
+    /// Sets whether to read the proxy from environment variables when no other proxy is set. Default: `false`.
+    ///
+    /// See [`Proxy::from_environment`] for the variables. If one is set but unusable, the connection attempt fails
+    /// instead of falling back to a direct connection.
     #[must_use]
     pub fn with_proxy_from_environment(self, proxy_from_environment: bool) -> Self {
         Self { proxy_from_environment, ..self }
@@ -82,8 +84,8 @@ impl DialOptions {
         Self { unix_socket: Some(path.into()), ..self }
     }
 
-    /// Sets the addresses of the server, and skips the DNS lookup. They never replace the address of a proxy: a proxy
-    /// is asked to connect to the first of them.
+    /// Sets the addresses of the server, and skips the DNS lookup. If you use a proxy, the client still connects to the
+    /// proxy, and asks it to connect to the first of these addresses.
     #[must_use]
     pub fn with_addresses(self, addresses: impl IntoIterator<Item = SocketAddr>) -> Self {
         Self { addresses: addresses.into_iter().collect(), ..self }
@@ -111,7 +113,7 @@ impl DialOptions {
     }
 
     /// Sets the timeout of the DNS lookup. Default: 2 min, so that the system's resolver can try all its nameservers.
-    /// It normally gives up sooner by itself.
+    /// The resolver normally gives up sooner.
     #[must_use]
     pub fn with_lookup_timeout(self, lookup_timeout: Duration) -> Self {
         Self { lookup_timeout, ..self }
@@ -123,7 +125,7 @@ impl DialOptions {
         Self { proxy_timeout, ..self }
     }
 
-    /// Sets the timeout for connecting to all addresses together. Default: 10 s.
+    /// Sets the total timeout for connecting, shared by all of the server's addresses. Default: 10 s.
     #[must_use]
     pub fn with_connect_timeout(self, connect_timeout: Duration) -> Self {
         Self { connect_timeout, ..self }
@@ -135,23 +137,25 @@ impl DialOptions {
         Self { tls_timeout, ..self }
     }
 
-    /// Connects to the server at `url` for another protocol than WebSocket. `https` and `wss` URLs use TLS, with
-    /// HTTP/1.1 as the ALPN protocol. Nothing is sent on the returned stream. Cancel-safe: dropping the future closes
-    /// the connection.
+    /// Connects to the server at `url` so that you can speak a protocol other than WebSocket. `https` and `wss` URLs
+    /// use TLS, with HTTP/1.1 as the ALPN protocol. Nothing is sent on the returned stream. This method is cancel-safe:
+    /// dropping the future closes the connection.
     ///
     /// # Errors
-    /// `url` is invalid, or a step failed or timed out.
+    /// Returns an error if `url` is invalid, or a step failed or timed out.
     pub async fn connect(&self, url: &str) -> Result<Box<dyn Io>, ConnectError> {
         let options = self.clone().with_one_handshake_at_a_time(false);
         Ok(dial(&parse_uri(url)?.0, &options, &[HTTP_11], &|_| {}).await?.stream)
     }
 
-    /// Sets whether this process opens only one WebSocket at a time to an address and port, as RFC 6455 §4.1 requires.
-    /// An attempt then waits for the earlier handshakes. It fails if the server answers none of them within the
-    /// [connect timeout](Self::with_connect_timeout).
+    /// Sets whether this process opens only one WebSocket at a time to each address and port, as RFC 6455 §4.1
+    /// requires. Default: `false`.
     ///
-    /// Default: no. The rule protects servers from scripts in browsers; with it, 200 handshakes of 100 ms take 20 s,
-    /// and one that hangs delays all others.
+    /// If this is enabled, a connection attempt waits for the earlier handshakes. It fails if the server responds to
+    /// none of them within the [connect timeout](Self::with_connect_timeout).
+    ///
+    /// The rule exists to protect servers from scripts in browsers. It is off by default because 200 handshakes of
+    /// 100 ms each would take 20 s, and one that hangs would delay all the others.
     #[must_use]
     pub fn with_one_handshake_at_a_time(self, takes_turns: bool) -> Self {
         Self { takes_turns, ..self }

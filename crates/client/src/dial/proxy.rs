@@ -36,15 +36,16 @@ enum ProxyKind {
     Socks5,
 }
 
-/// A text is not the URL of a supported proxy.
+/// The error for a string that isn't the URL of a supported proxy.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[error("expected a proxy such as http://user:password@host:3128 or socks5://host:1080, found {0}")]
 pub struct InvalidProxy(pub(super) &'static str);
 
 impl Proxy {
-    /// Parses the URL of a proxy: `http://`, `https://` or `socks5://`, then `user:password@` if the proxy needs them,
-    /// host and port. User and password may be percent-encoded. The default port is 80, 443 or 1080. The proxy looks up
-    /// the name of the server.
+    /// Parses a proxy URL, such as `http://user:password@host:3128`.
+    ///
+    /// The scheme must be `http`, `https` or `socks5`, and the port defaults to 80, 443 or 1080, respectively. The
+    /// username and password are optional and may be percent-encoded. The proxy resolves the server's hostname.
     ///
     /// ```
     /// use wingbeat_client::Proxy;
@@ -54,7 +55,7 @@ impl Proxy {
     /// ```
     ///
     /// # Errors
-    /// The text is not such a URL, or has a path or an invalid port.
+    /// Returns an error if the text is not such a URL, or has a path or an invalid port.
     pub fn parse(text: &str) -> Result<Self, InvalidProxy> {
         let uri: Uri = text.parse().map_err(|_| InvalidProxy("something that is not a URL"))?;
         let (kind, default_port) = match uri.scheme_str() {
@@ -79,13 +80,13 @@ impl Proxy {
         Ok(Self { kind, host, port, credentials })
     }
 
-    /// The host name or address of the proxy.
+    /// Returns the host name or address of the proxy.
     #[must_use]
     pub fn host(&self) -> &str {
         &self.host
     }
 
-    /// The port of the proxy.
+    /// Returns the port of the proxy.
     #[must_use]
     pub const fn port(&self) -> u16 {
         self.port

@@ -16,14 +16,7 @@ use super::tls_failure::add_hint;
 
 wingbeat_base::debug_as_sentence!(TlsOptionsError);
 
-/// TLS settings: which server certificates to trust, and which client certificate to send. By default a client trusts
-/// the authorities of the operating system and has no certificate. Supports TLS 1.2 and 1.3, with rustls.
-///
-/// The client uses the [crypto provider](rustls::crypto::CryptoProvider::install_default) that the process has installed
-/// before its first connection, or else the one that the `aws-lc-rs` or `ring` feature selects.
-///
-/// Connections that use clones of the same `TlsOptions` share a cache for resuming TLS sessions. All connections with
-/// the default settings share one, too.
+/// TLS options: which server certificates to trust, and which client certificate to present.
 ///
 /// ```no_run
 /// use wingbeat_client::{ConnectOptions, TlsOptions};
@@ -34,6 +27,15 @@ wingbeat_base::debug_as_sentence!(TlsOptionsError);
 /// # Ok(())
 /// # }
 /// ```
+///
+/// By default, a client trusts the operating system's certificate authorities and presents no certificate. It uses
+/// rustls, and supports TLS 1.2 and 1.3.
+///
+/// The client uses the [crypto provider](rustls::crypto::CryptoProvider::install_default) that the process has installed
+/// before its first connection, or else the one that the `aws-lc-rs` or `ring` feature selects.
+///
+/// Connections that use clones of the same `TlsOptions` share a cache for resuming TLS sessions. All connections with
+/// the default settings share one, too.
 #[derive(Clone)]
 pub struct TlsOptions {
     trust: TrustedAuthorities,
@@ -66,7 +68,7 @@ pub enum TlsOptionsError {
     /// The server name is neither a host name nor an IP address.
     #[error("{0:?} is neither a host name nor an address")]
     ServerName(String),
-    /// The certificate does not match its key, or rustls refuses it.
+    /// The certificate does not match its key, or rustls rejects it.
     #[error(transparent)]
     Config(#[from] rustls::Error),
 }
@@ -78,22 +80,25 @@ impl TlsOptions {
         Self { trust: TrustedAuthorities::BuiltIn(Trust::Platform), identity: None, server_name: None, config: None }
     }
 
-    /// Trusts only the certificates in `pem`, and those that they have issued. It may be UTF-8 or UTF-16, and its line
-    /// ends may be CRLF, missing, or written as `\n`.
+    /// Trusts only the certificates in `pem` and the certificates that they have issued.
+    ///
+    /// The text can be UTF-8 or UTF-16. Its line endings can be CRLF, missing, or written as `\n`.
     ///
     /// # Errors
-    /// `pem` contains no certificate, or an invalid one.
+    /// Returns an error if `pem` contains no certificate, or an invalid one.
     pub fn with_authorities_pem(self, pem: &[u8]) -> Result<Self, TlsOptionsError> {
         let trust = Trust::private(certificates(pem)?)?;
         Ok(Self { trust: TrustedAuthorities::BuiltIn(trust), config: Some(Arc::default()), ..self })
     }
 
-    /// Sets the client certificate for servers that ask for one: the certificate chain, starting with the client's own
-    /// certificate, and the private key, which must not be encrypted. Both may be the same text, in the forms of
-    /// [`with_authorities_pem`](Self::with_authorities_pem).
+    /// Sets the client certificate to present to servers that request one.
+    ///
+    /// `certificate` is the certificate chain, starting with the client's own certificate, and `key` is the unencrypted
+    /// private key. You can pass the same text for both, in any format that
+    /// [`with_authorities_pem`](Self::with_authorities_pem) accepts.
     ///
     /// # Errors
-    /// One of the two is not valid PEM. Whether they match is only checked when connecting.
+    /// Returns an error if either argument is not valid PEM. Whether they match is only checked when connecting.
     pub fn with_certificate_pem(self, certificate: &[u8], key: &[u8]) -> Result<Self, TlsOptionsError> {
         let key = wingbeat_tls::private_key(key).map_err(TlsOptionsError::Key)?;
         let identity = Identity { key, certificates: certificates(certificate)? };
@@ -103,7 +108,7 @@ impl TlsOptions {
     /// Sends this server name (SNI) and expects it in the certificate, instead of the host in the URL.
     ///
     /// # Errors
-    /// `name` is neither a host name nor an IP address.
+    /// Returns an error if `name` is neither a host name nor an IP address.
     pub fn with_server_name(self, name: &str) -> Result<Self, TlsOptionsError> {
         let name = ServerName::try_from(name.to_owned()).map_err(|_| TlsOptionsError::ServerName(name.to_owned()))?;
         Ok(Self { server_name: Some(name), ..self })
@@ -122,7 +127,7 @@ impl TlsOptions {
         Self { trust: TrustedAuthorities::BuiltIn(Trust::Any), config: Some(Arc::default()), ..self }
     }
 
-    /// Uses a configuration of rustls, except its ALPN protocols, which this crate sets.
+    /// Uses your own rustls configuration, except for its ALPN protocols, which this crate sets.
     #[must_use]
     pub const fn from_rustls(config: Arc<ClientConfig>) -> Self {
         Self { trust: TrustedAuthorities::Custom(config), identity: None, server_name: None, config: None }

@@ -17,11 +17,11 @@ use crate::dial::{self, HTTP_11, Io, dial};
 use crate::error::{ConnectError, Step};
 use crate::uri::parse_uri;
 
-/// What [`WebSocket::connect_with_observer`] reports.
+/// An event reported by [`WebSocket::connect_with_observer`].
 #[derive(Clone, Copy)]
 #[non_exhaustive]
 pub enum ConnectEvent<'a> {
-    /// This step begins.
+    /// This step is starting.
     Step(Step),
     /// The head of the request that is sent now. It includes secrets such as cookies and tokens.
     Request(&'a [u8]),
@@ -38,9 +38,9 @@ impl fmt::Debug for ConnectEvent<'_> {
 }
 
 impl WebSocket {
-    /// Connects to `url`, such as `wss://example.org/chat`, and opens a WebSocket. Each step has a timeout. User and
-    /// password in the URL are sent as `Authorization: Basic`, unless the options contain that header. Cancel-safe:
-    /// dropping the future closes the connection.
+    /// Connects to `url`, such as `wss://example.org/chat`, and opens a WebSocket. Each step has a timeout. A username
+    /// and password in the URL are sent as `Authorization: Basic`, unless the options contain that header. This method
+    /// is cancel-safe: dropping the future closes the connection.
     ///
     /// ```no_run
     /// use wingbeat_client::{ConnectOptions, DeflateConfig, WebSocket};
@@ -53,16 +53,16 @@ impl WebSocket {
     /// ```
     ///
     /// # Errors
-    /// A step failed or timed out, the server refused the WebSocket, or its response was invalid. The connection is
-    /// then closed.
+    /// Returns an error if a step failed or timed out, the server rejected the WebSocket, or its response was invalid.
+    /// The connection is then closed.
     pub async fn connect(url: &str, options: &ConnectOptions) -> Result<Self, ConnectError> {
         Self::connect_with_observer(url, options, &|_| {}).await
     }
 
-    /// The same as [`connect`](Self::connect), and calls `observer` for each step before it begins.
+    /// Like [`connect`](Self::connect), but calls `observer` before each step begins.
     ///
     /// # Errors
-    /// The same as [`connect`](Self::connect).
+    /// Returns the same errors as [`connect`](Self::connect).
     pub async fn connect_with_observer(
         url: &str,
         options: &ConnectOptions,
@@ -98,10 +98,11 @@ impl WebSocket {
     }
 
     /// Opens a WebSocket on a stream that you provide, such as a tunnel, a serial line or [`tokio::io::duplex`] in a
-    /// test. `url` gives the path and the host of the request. Cancel-safe: dropping the future closes the stream.
+    /// test. `url` gives the path and the host of the request. This method is cancel-safe: dropping the future closes
+    /// the stream.
     ///
     /// # Errors
-    /// The same as [`connect`](Self::connect), except errors of the steps before the handshake.
+    /// Returns the same errors as [`connect`](Self::connect), except errors of the steps before the handshake.
     pub async fn open(stream: impl Io, url: &str, options: &WebSocketOptions) -> Result<Self, ConnectError> {
         let (uri, authorization) = parse_uri(url)?;
         let handshake = handshake(&uri, authorization.as_ref(), options)?;

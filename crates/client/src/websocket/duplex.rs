@@ -61,7 +61,8 @@ impl WebSocket {
 
 /// Returns complete messages like [`WebSocket::recv`], and ends when the connection is closed. There are no errors:
 /// [`WebSocket::closed`] says how the connection ended. For `forward`, turn the messages into results with `map(Ok)`.
-/// `forward` closes its sink with 1000 however this connection has ended, so a proxy must pass on the code itself.
+/// `forward` always closes its sink with code 1000, no matter how this connection ended, so a proxy must forward the
+/// close code itself.
 ///
 /// ```no_run
 /// use futures_util::{SinkExt, StreamExt};
@@ -88,9 +89,9 @@ impl Stream for WebSocket {
     }
 }
 
-/// Sends messages like [`WebSocket::feed`] and [`WebSocket::flush`], but if 64 KiB of output are waiting, it writes all
-/// of it before it accepts the next message. Closing the sink starts the closing handshake with code 1000, after all
-/// earlier messages, and waits until everything is written. The stream continues until the connection ends.
+/// Sends messages like [`WebSocket::feed`] and [`WebSocket::flush`], but once 64 KiB of output is pending, the sink
+/// writes all of it before it accepts another message. Closing the sink starts the closing handshake with code 1000,
+/// after all earlier messages, and waits until everything is written. The stream continues until the connection ends.
 ///
 /// Flushing and closing fail with [`ClientSendError::Lost`] if the connection has ended before a message was written.
 impl Sink<OwnedMessage> for WebSocket {

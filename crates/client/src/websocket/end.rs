@@ -9,19 +9,19 @@ use wingbeat_websocket::{CloseCode, CloseFrame, ProtocolError};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct WebSocketEnd {
-    /// The code of the first Close frame from the server (RFC 6455 §7.1.5), or 1005 if that frame had no code. Without
-    /// a Close frame it is 1006; if the server broke the protocol, it is the code that this side sent.
+    /// The code of the first Close frame from the server (RFC 6455 §7.1.5), or 1005 if that frame had no code. If there
+    /// was no Close frame, it is 1006. If the server violated the protocol, it is the code that the client sent.
     pub code: CloseCode,
-    /// The reason in the Close frame. Use it in logs, do not show it to end users (§5.5.1).
+    /// The reason in the Close frame. Use it in logs, but don't show it to end users (§5.5.1).
     pub reason: String,
     /// What ended the connection.
     pub cause: EndCause,
-    /// The code in the Close frame that this side sent first, if it closed the connection.
+    /// The code in the Close frame that the client sent first, if it closed the connection.
     pub sent: Option<CloseCode>,
     /// Whether the server sent a Close frame, and all messages had been written to the socket before it arrived. This
     /// does not prove that the server has read them: only an answer does.
     pub is_clean: bool,
-    /// The option of [`WebSocketOptions`](crate::WebSocketOptions) whose timeout has expired: `keep_alive`,
+    /// The name of the timeout in [`WebSocketOptions`](crate::WebSocketOptions) that expired, if any: `keep_alive`,
     /// `write_timeout`, `close_timeout`, `normal_close_timeout` or `delivery_timeout`. The last messages in either
     /// direction may then be missing.
     pub timeout: Option<&'static str>,
@@ -36,12 +36,11 @@ pub enum EndCause {
     /// The application started the closing handshake. Then the server answered, closed the connection, or ran into
     /// a [timeout](WebSocketEnd::timeout).
     Local,
-    /// The server broke the protocol or exceeded a limit. This side sent a Close frame with the matching code.
+    /// The server violated the protocol or exceeded a limit. The client sent a Close frame with the matching code.
     Protocol(ProtocolError),
     /// The server sent nothing after a Ping; see [`PingOptions`](crate::PingOptions).
     Silent,
-    /// The server read nothing although output was waiting; see
-    /// [`write_timeout`](crate::WebSocketOptions::write_timeout).
+    /// The server read nothing while output was pending; see [`write_timeout`](crate::WebSocketOptions::write_timeout).
     Stalled,
     /// The server closed the connection without a Close frame (§7.1.5: 1006).
     Lost,

@@ -39,16 +39,7 @@ use crate::dial::{Io, TcpAddresses};
 use crate::error::ClientSendError;
 use crate::random::random;
 
-/// An open WebSocket.
-///
-/// No task runs in the background: the client answers Pings, sends its own, and checks that the server is alive, while
-/// you await one of the async methods. That is enough for a program that only sends or only receives.
-///
-/// Messages of more than 64 KiB that you send within a second of each other share one buffer. The client frees it a
-/// second after the last of them. If you await none of its methods at that time, it frees the buffer when it next sends
-/// or waits for input.
-///
-/// Receive messages in a loop:
+/// A single WebSocket connection that doesn't reconnect.
 ///
 /// ```no_run
 /// use wingbeat_client::{ConnectOptions, Message, OwnedMessage, WebSocket};
@@ -66,7 +57,11 @@ use crate::random::random;
 /// # }
 /// ```
 ///
-/// Receive messages without copying them, for example in a `tokio::select!`:
+/// A `WebSocket` has no background task. It answers Pings, sends its own, and checks that the server is alive only
+/// while you await one of its methods. This works even if your program only sends or only receives.
+///
+/// # Receive without copying
+/// This loop borrows each message from the input buffer. You can also await `ready` in a `tokio::select!`.
 ///
 /// ```no_run
 /// # use wingbeat_client::{Received, WebSocket};
@@ -81,12 +76,21 @@ use crate::random::random;
 /// # }
 /// ```
 ///
-/// Dropping it closes the connection. The client first tries to send a Close frame with 1001 (1011 during a panic), but
-/// does not wait if the socket is full. To close properly, call [`close`](Self::close) and await
-/// [`closed`](Self::closed).
+/// # Closing
+/// To close the connection cleanly, call [`close`](Self::close) and await [`closed`](Self::closed). Dropping the socket
+/// also closes the connection. The client then tries to send a Close frame with code 1001 (1011 during a panic), but
+/// doesn't wait if the TCP socket is full.
 ///
-/// If the connection has failed and you drop the WebSocket without asking [`closed`](Self::closed) or
-/// [`outcome`](Self::outcome) why, it logs a warning with the cause.
+/// If the server closes the connection, you still receive the messages that it sent before closing, and your loop can
+/// respond to them.
+///
+/// If the connection has failed and you drop the socket without calling [`closed`](Self::closed) or
+/// [`outcome`](Self::outcome), the client logs a warning with the cause.
+///
+/// # Memory
+/// Messages larger than 64 KiB that you send within a second of each other share one buffer, which the client frees a
+/// second after the last of them. If you aren't awaiting one of its methods at that time, it frees the buffer when it
+/// next sends or waits for input.
 pub struct WebSocket {
     stream: Box<dyn Io>,
     /// The TCP socket below `stream`, if the client has opened it and shares it with no other stream.
@@ -166,25 +170,26 @@ impl WebSocket {
         socket
     }
 
-    /// The subprotocol that the server selected, if it selected one.
+    /// Returns the subprotocol that the server selected, if it selected one.
     #[must_use]
     pub fn subprotocol(&self) -> Option<&str> {
         self.subprotocol.as_deref()
     }
 
-    /// The response to the opening handshake, with its headers.
+    /// Returns the response to the opening handshake, with its headers.
     #[must_use]
     pub fn response(&self) -> &Response<()> {
         &self.response
     }
 
-    /// The negotiated compression parameters; `None` if messages are not compressed.
+    /// Returns the negotiated compression parameters, or `None` if messages are not compressed.
     #[must_use]
     pub const fn deflate(&self) -> Option<DeflateParams> {
         self.state.protocol.deflate()
     }
 
-    /// The round-trip time of the latest automatic Ping that the server answered. `None` before the first answer.
+    /// Returns the round-trip time of the latest automatic Ping that the server answered. Returns `None` until the
+    /// first Pong arrives.
     ///
     /// The time is measured until the client reads the Pong. A program that only sends reads the Pong when it sends its
     /// next message, so the time can be longer than the network's.
@@ -193,27 +198,27 @@ impl WebSocket {
         self.state.rtt()
     }
 
-    /// Waits for the next message. Returns `None` when the connection has ended; [`closed`](Self::closed) says how.
-    /// Cancel-safe: dropping the future loses no message.
+    /// Waits for the next message. Returns `None` when the connection has ended; [`closed`](Self::closed) tells you
+    /// why. This method is cancel-safe: dropping the future loses no message.
     pub async fn recv(&mut self) -> Option<OwnedMessage> {
         poll_fn(|cx| self.poll_recv(cx)).await
     }
 
-    /// Waits until input has arrived, and writes waiting output meanwhile. Returns false when the connection has ended.
-    /// Call [`take_received`](Self::take_received) afterwards. Cancel-safe.
+    /// Waits until input has arrived, and writes any pending output in the meantime. Returns `false` when the
+    /// connection has ended. Call [`take_received`](Self::take_received) afterwards. This method is cancel-safe.
     pub async fn ready(&mut self) -> bool {
         self.progress_until(None).await != Progress::Closed
     }
 
-    /// The same as [`ready`](Self::ready), but also returns when all output is written. Use it to read a source only as
-    /// fast as the server accepts its data. Cancel-safe.
+    /// Like [`ready`](Self::ready), but also returns when all output is written. Use it to read a source only as fast
+    /// as the server accepts its data. This method is cancel-safe.
     pub async fn progress(&mut self) -> Progress {
         let until = (self.waiting_bytes() > 0).then(|| self.state.fed_until());
         self.progress_until(until).await
     }
 
-    /// The next received message or control frame, borrowed from the input buffer. `None` means that the buffer is
-    /// empty: await [`ready`](Self::ready) for more.
+    /// Returns the next received message or control frame, borrowed from the input buffer. `None` means that the buffer
+    /// is empty: await [`ready`](Self::ready) for more.
     ///
     /// When this returns a Ping or a Close frame, the answer to that frame is already queued.
     #[inline]
@@ -225,12 +230,12 @@ impl WebSocket {
     }
 
     /// Sends a message, and waits until it is written to the socket, like [`flush`](Self::flush). If you send and
-    /// receive much at the same time, use [`feed`](Self::feed) and [`ready`](Self::ready) instead. Cancel-safe: the
-    /// server receives the whole message, or nothing if the future was never polled.
+    /// receive a lot of data at the same time, use [`feed`](Self::feed) and [`ready`](Self::ready) instead. This method
+    /// is cancel-safe: the server receives the whole message, or nothing if the future was never polled.
     ///
     /// # Errors
-    /// The same as [`feed`](Self::feed), and [`ClientSendError::Lost`] if the connection ends before the message is
-    /// written, or because the server did not answer a Ping.
+    /// Returns the same errors as [`feed`](Self::feed), and [`ClientSendError::Lost`] if the connection ends before the
+    /// message is written, or because the server did not answer a Ping.
     pub async fn send(&mut self, message: Message<'_>) -> Result<(), ClientSendError> {
         self.feed(message)?;
         self.flush().await
@@ -240,17 +245,17 @@ impl WebSocket {
     /// [`recv`](Self::recv) or [`flush`](Self::flush), together with other waiting messages.
     ///
     /// # Errors
-    /// [`ClientSendError::Closed`] if the connection is closing or closed, [`ClientSendError::Full`] if the waiting
-    /// output would exceed [`max_output_bytes`](WebSocketOptions::with_max_output_bytes).
+    /// Returns [`ClientSendError::Closed`] if the connection is closing or closed, and [`ClientSendError::Full`] if the
+    /// waiting output would exceed [`max_output_bytes`](WebSocketOptions::with_max_output_bytes).
     pub fn feed(&mut self, message: Message<'_>) -> Result<(), ClientSendError> {
         self.feed_with(message, Compression::Auto)
     }
 
-    /// The same as [`feed`](Self::feed), but chooses whether to compress the message. Without negotiated compression
-    /// this has no effect.
+    /// Like [`feed`](Self::feed), but lets you choose whether to compress the message. The choice has no effect unless
+    /// compression was negotiated.
     ///
     /// # Errors
-    /// The same as [`feed`](Self::feed).
+    /// Returns the same errors as [`feed`](Self::feed).
     pub fn feed_with(&mut self, message: Message<'_>, compression: Compression) -> Result<(), ClientSendError> {
         self.state.feed(message, compression)
     }
@@ -258,8 +263,8 @@ impl WebSocket {
     /// Appends a Ping to the output. Automatic Pings do not need this; see [`PingOptions`](crate::PingOptions).
     ///
     /// # Errors
-    /// The same as [`feed`](Self::feed), and [`ClientSendError::ControlTooLong`] if the payload has more than 125
-    /// bytes.
+    /// Returns the same errors as [`feed`](Self::feed), and [`ClientSendError::ControlTooLong`] if the payload has more
+    /// than 125 bytes.
     pub fn feed_ping(&mut self, payload: &[u8]) -> Result<(), ClientSendError> {
         self.state.feed_ping(payload)
     }
@@ -267,28 +272,32 @@ impl WebSocket {
     /// Appends an unsolicited Pong to the output (RFC 6455 §5.5.3). Pings are answered without this.
     ///
     /// # Errors
-    /// The same as [`feed_ping`](Self::feed_ping).
+    /// Returns the same errors as [`feed_ping`](Self::feed_ping).
     pub fn feed_pong(&mut self, payload: &[u8]) -> Result<(), ClientSendError> {
         self.state.feed_pong(payload)
     }
 
-    /// The size of the output that is not written yet, in bytes.
+    /// Returns the size of the output that is not written yet, in bytes.
     #[must_use]
     pub fn waiting_bytes(&self) -> usize {
         self.state.output.waiting_bytes()
     }
 
-    /// Waits until all output is written to the socket: after `Ok` the operating system has it, also over TLS and
-    /// HTTP/2. Only an answer proves that the server has read it. Cancel-safe.
+    /// Waits until all output has been written to the socket.
     ///
-    /// Meanwhile the client answers the Pings that have arrived, and keeps received messages for [`recv`](Self::recv).
-    /// It also sends its own [Pings](crate::PingOptions). If a Pong is overdue, the client waits a little longer, and
-    /// then ends the connection. When the kept messages reach 16 MiB, the client stops reading until you receive some
-    /// of them. Until then it neither answers nor sends Pings.
+    /// Once this returns `Ok`, the operating system has accepted the output, even over TLS and HTTP/2. Only a response
+    /// proves that the server has read it. This method is cancel-safe.
+    ///
+    /// While it waits, the client answers Pings and queues incoming messages for [`recv`](Self::recv). It also sends
+    /// its own [Pings](crate::PingOptions). If a Pong is overdue, the client waits a little longer and then closes the
+    /// connection.
+    ///
+    /// Once the queued messages reach 16 MiB, the client stops reading, and neither answers nor sends Pings. If the
+    /// server keeps sending messages, call `recv` regularly.
     ///
     /// # Errors
-    /// [`ClientSendError::Closed`] if the connection had already ended, [`ClientSendError::Lost`] if it ended before
-    /// all output was written, or because the server did not answer a Ping.
+    /// Returns [`ClientSendError::Closed`] if the connection had already ended, and [`ClientSendError::Lost`] if it
+    /// ended before all output was written, or because the server did not answer a Ping.
     pub async fn flush(&mut self) -> Result<(), ClientSendError> {
         if self.state.phase.has_ended() {
             return Err(ClientSendError::Closed);
@@ -297,21 +306,24 @@ impl WebSocket {
         poll_fn(|cx| self.poll_flush(cx, until)).await
     }
 
-    /// Starts the closing handshake, after the waiting output. Then await [`closed`](Self::closed), or
-    /// [`recv`](Self::recv) if you need the messages that the server still sends. If you drop the WebSocket before its
-    /// end, the server may lose your last messages.
+    /// Starts the closing handshake, once the pending output has been sent.
     ///
-    /// With the code 1000, a slow server has up to [`delivery_timeout`](WebSocketOptions::delivery_timeout) to read
-    /// them. With other codes, [`close_timeout`](WebSocketOptions::close_timeout) applies, even if the connection was
-    /// already closing. So a second call can end the wait for a slow server, although it sends no second Close frame.
+    /// Afterward, await [`closed`](Self::closed), or call [`recv`](Self::recv) if you need the server's remaining
+    /// messages. If you drop the socket sooner, your last messages may be lost. Some servers stop responding as soon as
+    /// they see a Close frame, so wait for any responses you need before you close.
+    ///
+    /// With code 1000, a slow server has up to [`delivery_timeout`](WebSocketOptions::delivery_timeout) to read your
+    /// messages. With any other code, [`close_timeout`](WebSocketOptions::close_timeout) applies, even if the
+    /// connection was already closing. You can therefore call this method again to stop waiting for a slow server. The
+    /// second call doesn't send another Close frame.
     pub fn close(&mut self, code: CloseCode, reason: &str) {
         self.state.close(code, reason);
     }
 
     /// Waits until the connection has ended, and returns how it ended. Discards messages that arrive meanwhile. Does
-    /// not start the closing handshake: call [`close`](Self::close) for that. Cancel-safe.
+    /// not start the closing handshake: call [`close`](Self::close) for that. This method is cancel-safe.
     ///
-    /// After a close with 1000, input prolongs this wait as long as the server may still have to read one of your
+    /// After a close with 1000, incoming data extends the wait as long as the server may still be reading your
     /// messages. If you have sent none, or the server has answered an automatic Ping that followed the last one, the
     /// client waits only for the [`close_timeout`](WebSocketOptions::close_timeout) after the first input.
     pub async fn closed(&mut self) -> &WebSocketEnd {
@@ -319,8 +331,8 @@ impl WebSocket {
         self.outcome().expect("what is not ready any more has ended")
     }
 
-    /// How the connection ended; `None` while it is open or closing. Messages that arrived while you were sending can
-    /// still be received after the end.
+    /// Returns how the connection ended, or `None` while it is open or closing. Messages that arrived while you were
+    /// sending can still be received after the end.
     #[must_use]
     pub fn outcome(&self) -> Option<&WebSocketEnd> {
         let outcome = self.state.phase.outcome()?;
