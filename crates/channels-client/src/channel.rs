@@ -24,8 +24,7 @@ use crate::socket_inner::SocketInner;
 use crate::state::ChannelState;
 use crate::system::{MaybeSend, Sendable};
 
-/// A channel: one topic of a [`Socket`](crate::Socket), created by [`Socket::channel`](crate::Socket::channel). Clones
-/// are handles of the same channel.
+/// A client's membership in one topic. Create one with [`Socket::channel`](crate::Socket::channel).
 ///
 /// ```
 /// # use serde_json::json;
@@ -40,14 +39,15 @@ use crate::system::{MaybeSend, Sendable};
 /// # }
 /// ```
 ///
-/// After the first [`join`](Self::join) the channel rejoins automatically: after a lost connection, a crash on the
-/// server or a refused join. It stops when you [`leave`](Self::leave) or when the server closes the channel.
+/// After the first [`join`](Self::join), the channel rejoins automatically if the connection is lost, the channel
+/// crashes on the server, or a join is rejected. It stops when you [`leave`](Self::leave) or when the server closes it.
 ///
-/// Dropping the last clone leaves the channel. [`Events`](crate::Events) and [`Presence`](crate::Presence) each hold a
-/// clone. A clone that a callback owns counts too, so it keeps the channel joined until the channel is closed.
+/// Clones share the same channel, and dropping the last clone leaves the topic. [`Events`](crate::Events) and
+/// [`Presence`](crate::Presence) each hold a clone. A clone that a callback owns also counts, so it keeps the channel
+/// joined until the channel is closed.
 ///
-/// Callbacks run on the socket's task, one at a time and in the order of the messages, so they must not block. If one
-/// panics, the others still run, except in a browser, where a panic ends the program.
+/// Callbacks run one at a time on the socket's task, in the order of the messages, so they must not block. If a
+/// callback panics, the others still run. In a browser, however, a panic terminates the program.
 #[derive(Clone)]
 pub struct Channel(Arc<ChannelInner>);
 
@@ -72,21 +72,21 @@ impl Channel {
         self.0.topic.as_str()
     }
 
-    /// Returns the current state, which shows a [`join`](Self::join), a [`leave`](Self::leave) or the socket's
-    /// [`disconnect`](crate::Socket::disconnect) at once.
+    /// Returns the current state. It immediately reflects a [`join`](Self::join), a [`leave`](Self::leave) or the
+    /// socket's [`disconnect`](crate::Socket::disconnect).
     #[must_use]
     pub fn state(&self) -> ChannelState {
         self.0.socket.inbox.with_states(|states| states.channel(self.0.id, &self.0.topic))
     }
 
-    /// Sets where the channel begins in the topic's history, and makes [`events`](Self::events) report each gap as an
+    /// Sets where the channel starts in the topic's history, and makes [`events`](Self::events) report each gap as an
     /// error. The server logs a warning if it keeps no history of the topic.
     ///
     /// Even without this call, a channel receives the messages that it has missed while it was disconnected, and
     /// [`on_history`](Self::on_history) reports a gap.
     ///
-    /// Call this before [`join`](Self::join). The request travels in the payload of the join, which must be a JSON
-    /// object.
+    /// Call this before [`join`](Self::join). The request is sent in the join payload, which must be a JSON object.
+    /// With any other payload, the channel can't catch up, and each rejoin reports a gap.
     ///
     /// ```no_run
     /// # use serde_json::json;
@@ -115,8 +115,8 @@ impl Channel {
     /// Joins the topic. Await the result to get the server's response. While the socket is connecting, the join waits
     /// for the connection. The timeout starts now, and includes that wait.
     ///
-    /// Further calls do not join again: they return the response to the current join, or to the next one if the channel
-    /// is not joined.
+    /// Calling this method again doesn't send another join. It returns the response to the current join, or to the next
+    /// one if the channel is not joined.
     ///
     /// ```
     /// # use wingbeat_channels_client::*;
@@ -133,13 +133,13 @@ impl Channel {
     /// ```
     ///
     /// # Errors
-    /// [`PushError::Refused`], [`PushError::Timeout`] and [`PushError::NotSent`] concern only this attempt. The channel
-    /// tries again until you leave it, and [`on_join`](Self::on_join) reports the result of each attempt.
+    /// Returns [`PushError::Refused`], [`PushError::Timeout`] or [`PushError::NotSent`] if this attempt fails. The
+    /// channel keeps trying until you leave it, and [`on_join`](Self::on_join) reports the result of each attempt.
     pub fn join(&self) -> Push {
         self.join_with(None)
     }
 
-    /// The same as [`join`](Self::join), with a timeout for this join and all rejoins. Default:
+    /// Like [`join`](Self::join), but with a timeout for this join and all rejoins. Default:
     /// [`ClientSocketOptions::with_timeout`](crate::ClientSocketOptions::with_timeout).
     pub fn join_within(&self, timeout: Duration) -> Push {
         self.join_with(Some(timeout))
@@ -154,8 +154,8 @@ impl Channel {
     /// Sends an event to the channel. Await the result to get the server's reply, or drop it if you need none.
     /// `payload` is any type that serde can convert to JSON, or a [`Payload`] of bytes.
     ///
-    /// Until the channel is joined, a [limited number](crate::ClientSocketOptions::with_max_buffered) of pushes
-    /// wait; further ones fail with [`PushError::BufferFull`].
+    /// Until the channel is joined, a [limited number](crate::ClientSocketOptions::with_max_buffered) of pushes can
+    /// wait. After that, pushes fail with [`PushError::BufferFull`].
     ///
     /// ```no_run
     /// # use serde::Deserialize;
@@ -174,7 +174,7 @@ impl Channel {
         self.push_within(event, payload, self.0.socket.timeout)
     }
 
-    /// The same as [`push`](Self::push), for a variant of an enum with `#[serde(tag = "event", content = "payload")]`.
+    /// Like [`push`](Self::push), but takes a variant of an enum with `#[serde(tag = "event", content = "payload")]`.
     /// You can share this enum with the server's channel. To receive the server's events as an enum, use
     /// [`events`](Self::events).
     pub fn push_event(&self, event: impl Serialize) -> Push {
@@ -184,7 +184,7 @@ impl Channel {
         }
     }
 
-    /// The same as [`push`](Self::push), with a timeout for this push. The time starts now, also if the push must wait
+    /// Like [`push`](Self::push), but with a timeout for this push. The timeout starts now, even if the push must wait
     /// for the join. Default: [`ClientSocketOptions::with_timeout`](crate::ClientSocketOptions::with_timeout).
     pub fn push_within(&self, event: &str, payload: impl IntoPayload, timeout: Duration) -> Push {
         let payload = match payload.into_payload() {
@@ -198,14 +198,17 @@ impl Channel {
         push
     }
 
-    /// Leaves the topic and closes the channel permanently. Callbacks and [`Events`](crate::Events) receive no further
-    /// events. Await the result to wait until the server has confirmed or the timeout is over.
+    /// Leaves the topic and closes the channel permanently.
     ///
-    /// Earlier pushes are sent first, even if the join is still running. These pushes fail if the running join fails,
-    /// or if the channel has no connection and waits for its next attempt to join.
+    /// Callbacks and [`Events`](crate::Events) receive no more events. Await the result to wait until the server
+    /// confirms the leave or the timeout expires.
     ///
-    /// Answers to questions that are ready are sent first, too. You can join the topic again at once, and a Wingbeat
-    /// server still handles the earlier pushes.
+    /// Earlier pushes are sent first, even if the join is still in progress. They fail if that join fails, or if the
+    /// channel is disconnected and waiting for its next join attempt. Any finished [answers](Self::answer) to the
+    /// server's questions are also sent first.
+    ///
+    /// You can rejoin the topic immediately, and a Wingbeat server still handles the earlier pushes. With a Phoenix
+    /// server, await the leave before you rejoin, because a new join always replaces the topic's existing channel.
     pub fn leave(&self) -> Push {
         let (answer, push) = Push::new(None);
         self.send(DriverCommand::Leave { channel: self.0.id, timeout: None, answer: Some(Responder::Push(answer)) });
@@ -213,7 +216,7 @@ impl Channel {
     }
 
     /// Calls `callback` with the payload of each `event`. The payload is borrowed from the received frame and is not
-    /// parsed before you call `parse`.
+    /// parsed until you call `parse`.
     ///
     /// ```no_run
     /// # use serde::Deserialize;
@@ -241,9 +244,11 @@ impl Channel {
         self.add(|id| ChannelListener::Event(id, event.into(), Box::new(move |received| callback(received))))
     }
 
-    /// Sets the handler for the server's question `event`, in place of an earlier one. The handler gets the payload of
-    /// the question, and the server gets its result. Only Wingbeat servers ask questions. Set the handler before
-    /// [`join`](Self::join), because a question can follow the reply at once.
+    /// Sets the handler that answers the server's `event` question, replacing any earlier handler.
+    ///
+    /// The handler receives the question's payload, and its result is sent to the server. Only Wingbeat servers ask
+    /// questions. Set the handler before you [`join`](Self::join), because a question can arrive right after the join
+    /// reply.
     ///
     /// ```no_run
     /// # fn example(channel: wingbeat_channels_client::Channel) {
@@ -257,12 +262,12 @@ impl Channel {
     /// # }
     /// ```
     ///
-    /// The server gets an error with a `reason` if the handler fails or panics, if the payload does not fit `Q`, or if
-    /// there is no handler. The reason is the text of the error. When the join ends, for example by a leave or a lost
-    /// connection, the client drops the futures of its running handlers.
+    /// If the handler fails or panics, the payload doesn't fit `Q`, or no handler is set, the server receives an error
+    /// whose `reason` is the error's text. When the channel leaves or loses its connection, or its join ends in any
+    /// other way, the client drops the futures of its running handlers.
     ///
-    /// Handlers run side by side on the socket's task, so they may wait, but must not block. While 256 handlers run, or
-    /// their questions have 16 MiB, a further question gets the error `busy`.
+    /// Handlers run concurrently on the socket's task, so they can await but must not block. While 256 handlers are
+    /// running, or their questions total 16 MiB, new questions fail with `busy`.
     pub fn answer<Q, A, F>(&self, event: &str, handler: impl FnMut(Q) -> F + MaybeSend + 'static) -> CallbackRef
     where
         Q: DeserializeOwned,
@@ -277,7 +282,8 @@ impl Channel {
         self.add(|id| ChannelListener::Question(id, event.into(), handler))
     }
 
-    /// Removes a callback of this channel, of any kind. A call of it that another thread has begun still finishes.
+    /// Removes any kind of callback from this channel. If another thread is already running the callback, that call
+    /// still finishes.
     pub fn off(&self, callback: CallbackRef) {
         self.send(DriverCommand::Forget { channel: Some(self.0.id), callback: Some(callback.0), event: None });
     }
@@ -293,7 +299,7 @@ impl Channel {
         self.add(|id| ChannelListener::Join(id, Box::new(move |result| callback(result))))
     }
 
-    /// Calls `callback` when the channel crashed on the server or the connection was lost. The channel rejoins
+    /// Calls `callback` when the channel crashes on the server or the connection is lost. The channel rejoins
     /// automatically.
     pub fn on_error(&self, callback: impl FnMut(&ChannelError) + MaybeSend + 'static) -> CallbackRef {
         let mut callback = Sendable::new(callback);
@@ -301,7 +307,7 @@ impl Channel {
     }
 
     /// Calls `callback` after each join of a topic with history, before the missed messages arrive. Also calls it when
-    /// the server reports a gap later. A gap that the application does not learn of is logged as a warning.
+    /// the server reports a gap later. If your code isn't told about a gap, the client logs a warning.
     pub fn on_history(&self, callback: impl FnMut(HistoryState) + MaybeSend + 'static) -> CallbackRef {
         let mut callback = Sendable::new(callback);
         self.add(|id| ChannelListener::History(id, Box::new(move |state| (*callback)(state))))
@@ -314,8 +320,8 @@ impl Channel {
     }
 
     /// Sets a hook that gets the event and payload of every message of this channel before anything else does,
-    /// including replies. It returns a new payload, or `None` to leave the payload unchanged. A channel has one hook; a
-    /// further call replaces it.
+    /// including replies. It returns a new payload, or `None` to leave the payload unchanged. A channel has only one
+    /// hook, so calling this again replaces it.
     pub fn on_message(&self, hook: impl FnMut(&str, RawPayload<'_>) -> Option<Payload> + MaybeSend + 'static) {
         let mut hook = Sendable::new(hook);
         self.add_listener(ChannelListener::Hook(Box::new(move |event, payload| hook(event, payload))));

@@ -8,11 +8,13 @@ use std::time::Duration;
 
 use wingbeat_base::backoff::{self, FIRST, MAX};
 
-/// The delays before the first, second and further attempts. The last one repeats. The count of attempts starts again
-/// after a connection or a join that lasted 5 s.
+/// The delays before each attempt to reconnect or rejoin.
 ///
-/// Jitter spreads reconnecting clients over time, so that they do not all return at once after a server restart. The
-/// default for a list of delays is 0.5: a delay of one second becomes 0.5 to 1.5 s.
+/// The last delay in a list repeats for all later attempts. The count resets once a connection or a join has lasted
+/// 5 s.
+///
+/// Jitter spreads clients out over time, so that they don't all reconnect together after a server restart. For a list
+/// of delays, the default jitter is 0.5, which turns a delay of 1 s into 0.5 to 1.5 s.
 #[derive(Clone)]
 pub struct Delays {
     source: DelaySource,
@@ -40,14 +42,14 @@ const fn ms<const N: usize>(table: [u64; N]) -> [Duration; N] {
 static REJOIN: [Duration; 4] = ms([1000, 2000, 5000, 10_000]);
 
 impl Delays {
-    /// The default delays before reconnecting, the same in all Wingbeat clients. Each delay is random within a range:
-    /// first up to 0.5 s, then 0.5 to 1 s. The range doubles with each further attempt, until it is 4 to 8 s.
+    /// Returns the default delays before reconnecting, the same in all Wingbeat clients. Each delay is random within a
+    /// range: first up to 0.5 s, then 0.5 to 1 s. The range doubles with each further attempt, until it is 4 to 8 s.
     #[must_use]
     pub const fn reconnect() -> Self {
         Self { source: DelaySource::Backoff, jitter: 0.0 }
     }
 
-    /// The default delays before rejoining a channel: 1, 2, 5, then 10 s.
+    /// Returns the default delays before rejoining a channel: 1, 2, 5, and then 10 s.
     #[must_use]
     pub const fn rejoin() -> Self {
         Self { source: DelaySource::Table(Cow::Borrowed(&REJOIN)), jitter: 0.5 }
@@ -67,7 +69,7 @@ impl Delays {
     }
 
     /// Sets the jitter as a fraction of the delay, from 0 (none) to 1 (from no delay to twice the delay). Values
-    /// outside are clamped.
+    /// outside this range are clamped.
     ///
     /// The delays of [`reconnect`](Self::reconnect) are already random within a range. For them, the jitter applies to
     /// the middle of each range instead.

@@ -10,7 +10,7 @@ use wingbeat_websocket::hooks::redact;
 
 wingbeat_base::debug_as_sentence!(PushError, ChannelError, SocketError, InvalidSocket);
 
-/// An error that a function of the application returns.
+/// An error returned by one of your functions.
 pub type BoxError = Box<dyn Error + Send + Sync>;
 
 /// The text of the server's payload in an error or a log line.
@@ -37,16 +37,18 @@ pub enum PushError {
     /// No reply arrived within the timeout. A push that was still waiting to be sent is dropped.
     #[error("the server did not answer in time")]
     Timeout,
-    /// The timeout passed while the message waited for a connection or a join, and the last attempt at that failed with
-    /// this error. A push is dropped, so the server never gets it. A channel keeps trying to join.
+    /// The timeout passed while the message waited for a connection or a join, and the last attempt to connect or join
+    /// failed with this error. A push is dropped, so the server never gets it. A channel keeps trying to join.
     #[error("timed out before the message could be sent: {0}")]
     NotSent(#[source] Arc<dyn Error + Send + Sync>),
-    /// The connection or the channel was lost before the reply. The server may or may not have received the message.
+    /// The connection or the channel was lost before the reply. The server may or may not have received the message. A
+    /// push that exceeds the server's message size limit also fails this way, and
+    /// [`Socket::on_close`](crate::Socket::on_close) then receives close code 1009.
     #[error("the connection or the channel was lost before an answer came")]
     Lost,
     /// The message was not sent, because a [buffer](crate::ClientSocketOptions::with_max_buffered) is full: too many
-    /// pushes wait for the join, or too many bytes wait to be written. In the second case, the later pushes of the
-    /// channel fail, too, until the earlier ones have ended.
+    /// pushes are waiting for the join, or too many bytes are waiting to be written. In the second case, the channel's
+    /// later pushes also fail until each earlier one has received a reply or timed out.
     #[error("the send buffer is full")]
     BufferFull,
     /// You left the channel, or the server closed it. The message will get no reply. If you pushed it before
@@ -63,21 +65,21 @@ pub enum PushError {
     /// The payload cannot be encoded.
     #[error("the message cannot be sent: {0}")]
     Encode(#[source] Arc<EncodeError>),
-    /// The function for the join payload, which you passed to [`Socket::channel_with`](crate::Socket::channel_with),
-    /// failed. In [`Socket::reauth`](crate::Socket::reauth), the function for the params or the token failed.
+    /// The payload function that you passed to [`Socket::channel_with`](crate::Socket::channel_with) failed.
+    /// [`Socket::reauth`](crate::Socket::reauth) returns this error if your params or token function fails.
     #[error("cannot get the params for the join: {0}")]
     Params(Arc<dyn Error + Send + Sync>),
     /// The reply is malformed JSON or does not fit the requested type.
     #[error("the answer cannot be read: {0}")]
     Unreadable(#[source] Arc<PayloadError>),
-    /// Your function has given the token of another user, so the socket reconnects as that user. The push was not sent,
-    /// because it may have been meant for the former user.
+    /// Your function returned a token for a different user, so the socket reconnects as that user. The push wasn't
+    /// sent, because it may have been meant for the previous user.
     #[error("the user of the socket has changed")]
     UserChanged,
 }
 
 impl PushError {
-    /// Returns the payload of the reply, if the server refused.
+    /// Returns the payload of the reply, if the server rejected the message.
     #[must_use]
     pub fn response(&self) -> Option<&Payload> {
         match self {
@@ -86,7 +88,7 @@ impl PushError {
         }
     }
 
-    /// Returns the `reason` in the payload of the reply, if the server refused and gave one.
+    /// Returns the `reason` in the payload of the reply, if the server rejected the message and gave one.
     #[must_use]
     pub fn reason(&self) -> Option<String> {
         #[derive(serde::Deserialize)]
@@ -116,27 +118,27 @@ pub enum ChannelError {
     /// The connection was closed or lost.
     #[error("the connection was closed")]
     ConnectionClosed,
-    /// The attempt to connect failed.
+    /// The connection attempt failed.
     #[error("the connection failed")]
     ConnectionFailed,
-    /// A push failed with [`PushError::BufferFull`]. The earlier pushes have ended, and the channel joins again, so
-    /// that the server's channel does not get later pushes without the failed one.
+    /// A push failed with [`PushError::BufferFull`], and all earlier pushes have finished. The channel rejoins, because
+    /// the server would otherwise handle later pushes without knowing that one was missing.
     #[error("a push was refused: too much output waits for the server")]
     BufferFull,
 }
 
-/// An error that concerns no single push or channel, for [`Socket::on_error`](crate::Socket::on_error). The socket
-/// continues.
+/// An error that doesn't belong to a single push or channel. It is passed to
+/// [`Socket::on_error`](crate::Socket::on_error), and the socket keeps running.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum SocketError {
-    /// The attempt to connect failed. The socket tries again.
+    /// The connection attempt failed. The socket tries again.
     #[error("the connection failed: {0}")]
     Connect(#[source] BoxError),
-    /// The application's function for the params or the auth token failed. The socket tries again.
+    /// Your params or auth token function failed. The socket tries again.
     #[error("cannot get the params or the token for the connection: {0}")]
     Params(#[source] BoxError),
-    /// The server refused to renew the socket, or the credentials could not be sent. The socket still expires at the
+    /// The server rejected the socket's renewal, or the credentials could not be sent. The socket still expires at the
     /// same time as before.
     #[error("cannot renew the socket: {0}")]
     Reauth(#[source] PushError),
@@ -146,12 +148,12 @@ pub enum SocketError {
     ChannelReauth {
         /// The topic of the channel.
         topic: String,
-        /// The server's refusal, or the error of your function.
+        /// The server's rejection, or the error that your function returned.
         #[source]
         error: PushError,
     },
-    /// The server refuses even a fresh token, so the user must log in again. This error follows those of the failed
-    /// attempts. The socket keeps trying until you disconnect it.
+    /// The server rejects even a fresh token, so the user must log in again. The socket reports this after the errors
+    /// of the individual attempts. The socket keeps trying until you disconnect it.
     #[error("the server keeps refusing the login")]
     TokenRefused,
     /// The server sent a malformed message, which the client skipped.

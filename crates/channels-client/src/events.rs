@@ -21,18 +21,19 @@ use crate::queue::{EventError, EventStreamQueue, QueueWriter};
 /// The event with which a server reports the messages that it has dropped for a slow client.
 const DROPPED: &str = "wingbeat_dropped";
 
-/// A stream of a channel's events, parsed as `T`. See [`Channel::events`].
-///
-/// The stream queues up to 16,384 events and 20 MiB. When the queue is full, the whole socket stops reading until you
-/// have taken 256 events or 320 KiB. So a reader that keeps up loses nothing.
-///
-/// The socket waits for at most 2 s. Then it continues to read, and does not wait for this stream again until you have
-/// emptied the queue. Meanwhile the full queue drops its oldest events, and the next `recv` returns
-/// [`EventError::Lagged`] with their number.
-///
-/// The WebSocket of a browser cannot stop reading, so there a full queue drops events at once.
+/// A stream of a channel's events, parsed as `T`. Create one with [`Channel::events`].
 ///
 /// The stream keeps its channel joined.
+///
+/// # Backpressure
+/// The stream queues up to 16,384 events or 20 MiB. When the queue is full, the socket stops reading until you have
+/// taken 256 events or 320 KiB. This pauses every channel on the socket, but a reader that keeps up loses nothing.
+///
+/// The socket waits for at most 2 s. After that, it resumes reading and doesn't wait for this stream again until you
+/// have emptied the queue. In the meantime, the full queue drops its oldest events, and the next `recv` returns
+/// [`EventError::Lagged`] with the number of dropped events.
+///
+/// A browser can't pause a WebSocket, so in a browser, a full queue drops events immediately.
 pub struct Events<T = RawEvent> {
     queue: Arc<EventStreamQueue>,
     channel: Channel,
@@ -64,6 +65,9 @@ impl Channel {
     /// # Ok(())
     /// # }
     /// ```
+    ///
+    /// Any other event that doesn't fit `T` yields [`EventError::Payload`], and the stream continues. To ignore such
+    /// events, add an empty match arm for that error.
     #[must_use]
     pub fn events<T: FromEvent>(&self) -> Events<T> {
         let queue = Arc::new(EventStreamQueue::default());
@@ -73,23 +77,25 @@ impl Channel {
 }
 
 impl<T: FromEvent> Events<T> {
-    /// Returns the next event, or `None` when the channel is closed. Cancel-safe: dropping the future loses no event.
+    /// Returns the next event, or `None` when the channel is closed. This method is cancel-safe: dropping the future
+    /// loses no event.
     ///
     /// # Errors
-    /// Events were dropped or missed, or this one cannot be read as `T`. The next call continues with the next event.
+    /// Returns an error if events were dropped or missed, or this one cannot be read as `T`. The next call continues
+    /// with the next event.
     pub async fn recv(&mut self) -> Option<Result<T, EventError>> {
         poll_fn(|cx| self.poll_recv(cx)).await
     }
 
     /// Returns the position in the topic's history after the last event that you received, for
-    /// [`HistoryOptions::with_since`](crate::HistoryOptions::with_since). Store it together with the results of the
-    /// events, to continue there after a restart. `None` if the channel has no history.
+    /// [`HistoryOptions::with_since`](crate::HistoryOptions::with_since). To catch up after your program restarts, save
+    /// the position along with the data that you store from the events. Returns `None` if the channel has no history.
     #[must_use]
     pub fn position(&self) -> Option<String> {
         self.queue.position()
     }
 
-    /// The same as [`recv`](Self::recv), for code that polls.
+    /// Like [`recv`](Self::recv), but for code that polls.
     pub fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<T, EventError>>> {
         while let Some(RawEvent { event, payload }) = std::task::ready!(self.queue.poll_next(cx)?) {
             match T::from_event(&Name::from(&*event), payload.borrow()) {

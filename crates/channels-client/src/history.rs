@@ -4,7 +4,8 @@
 /// What the server sends in place of a position if the topic has no history.
 pub(crate) const NO_POSITION: &str = "none";
 
-/// What a channel requests from the history of its topic, for [`Channel::with_history`](crate::Channel::with_history).
+/// Options for what a channel requests from its topic's history. Pass them to
+/// [`Channel::with_history`](crate::Channel::with_history).
 ///
 /// ```
 /// use wingbeat_channels_client::HistoryOptions;
@@ -27,7 +28,7 @@ impl HistoryOptions {
     }
 
     /// Sets the position at which to continue, from [`Events::position`](crate::Events::position) of an earlier run.
-    /// After the first join the channel receives what it missed since. Default: only new messages.
+    /// After its first join, the channel receives every message since that position. Default: only new messages.
     #[must_use]
     pub fn with_since(self, position: impl Into<String>) -> Self {
         Self { since: Some(position.into()), ..self }

@@ -24,13 +24,25 @@
 //!   connection and, if its reader can't keep up, reports how many events were lost.
 //!
 //! # Browser support
-//!
 //! On `wasm32-unknown-unknown`, the crate uses the browser's `WebSocket`, `fetch` and timers, and needs no runtime. The
 //! header, TLS and proxy options are not available on that target. The `MaybeSend` and `MaybeSync` bounds on callbacks
 //! accept any type in a browser and mean `Send` and `Sync` elsewhere. Handles are `Send` and `Sync` on all targets.
 //!
-//! # Internals
+//! A browser imposes these limitations:
 //!
+//! - To authenticate, use [`ClientSocketOptions::with_params_from`] or [`ClientSocketOptions::with_auth_token_from`],
+//!   because you can't set headers.
+//! - The server must allow the page's origin.
+//! - The client can't see the response to a rejected handshake, because the browser hides the HTTP status and
+//!   `Retry-After`.
+//! - An event stream drops its oldest events as soon as its queue is full, because a browser can't pause a WebSocket.
+//! - No replies arrive after [`Socket::disconnect`]. Await any replies you need before you disconnect.
+//! - A panic in a callback terminates the program.
+//!
+//! The client renews its token before the token expires. When a frozen tab wakes up, the client recovers missed events
+//! from the topic's history.
+//!
+//! # Internals
 //! The application's handles (`socket`, `channel`, `presence`) send commands to an `inbox`. Each socket has one
 //! background task, the `driver`, which receives these commands along with messages from the `connection`. It passes
 //! both to the `session`, a state machine without IO, and performs the actions that the session returns. The
@@ -100,10 +112,10 @@ pub use wingbeat_phoenix::{
 pub use wingbeat_websocket::CloseCode;
 pub use wingbeat_websocket::handshake::InvalidUri;
 
-/// Connects to the socket mounted at `url` with the default options; [`Socket::connect`] takes others.
+/// Connects to the socket mounted at `url` with the default options. To set options, use [`Socket::connect`].
 ///
 /// # Errors
-/// The same as [`Socket::connect`].
+/// Returns the same errors as [`Socket::connect`].
 pub fn connect(url: &str) -> Result<Socket, InvalidSocket> {
     Socket::connect(url, ClientSocketOptions::default())
 }

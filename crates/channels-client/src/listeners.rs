@@ -13,7 +13,7 @@ use crate::queue::{EventStreamQueue, QueueWriter, ReceivedEvent};
 use crate::session::ChannelId;
 use crate::state::ConnectionEnd;
 
-/// Identifies a callback, to remove it with [`Channel::off`](crate::Channel::off) or
+/// Identifies a callback so that you can remove it with [`Channel::off`](crate::Channel::off) or
 /// [`Socket::off`](crate::Socket::off).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct CallbackRef(pub(crate) u64);

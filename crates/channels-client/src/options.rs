@@ -16,7 +16,7 @@ use crate::system::{MaybeSend, MaybeSync};
 /// How long a function of the application may take, unless the socket's timeout is longer.
 pub(crate) const MIN_FUNCTION_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The options of a [`Socket`](crate::Socket). The timeouts are by default those of phoenix.js.
+/// Options for a [`Socket`](crate::Socket). The default timeouts match those of phoenix.js.
 ///
 /// ```
 /// use std::time::Duration;
@@ -33,7 +33,8 @@ pub(crate) const MIN_FUNCTION_TIMEOUT: Duration = Duration::from_secs(20);
 pub struct ClientSocketOptions {
     /// Headers, TLS, proxies and limits of the connection. Default:
     /// [`ConnectOptions::default`](crate::ConnectOptions::default) without automatic Pings, because heartbeats already
-    /// detect a dead server. Its `close_timeout` also serves as the normal close timeout. Absent in a browser.
+    /// detect a dead server. Its `close_timeout` also serves as the normal close timeout. This field doesn't exist in a
+    /// browser.
     #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
     pub connect: wingbeat_client::ConnectOptions,
     pub(crate) timeout: Duration,
@@ -98,19 +99,20 @@ impl Default for ClientSocketOptions {
 }
 
 impl ClientSocketOptions {
-    /// Turns off catching up, so that channels receive only new messages after a rejoin, unless they have
-    /// [`with_history`](crate::Channel::with_history).
+    /// Stops channels from catching up, so that they receive only new messages after a rejoin. A channel can still opt
+    /// in with [`with_history`](crate::Channel::with_history).
     ///
-    /// By default, channels receive the messages that they have missed, in topics for which the server keeps a history.
-    /// The client asks for this with `phx_history=1` in the URL.
+    /// By default, channels receive the messages that they missed in any topic that has history enabled. The client
+    /// requests this by adding `phx_history=1` to the URL.
     #[must_use]
     pub fn without_history(self) -> Self {
         Self { catches_up: false, ..self }
     }
 
-    /// Sets the params that the server's `connect` receives. They must serialize to a JSON object and travel in the
-    /// URL's query; nested objects and arrays use brackets. If serialization fails, the log gets an error and the
-    /// socket connects without params.
+    /// Sets the params that the server's `connect` callback receives.
+    ///
+    /// The params must serialize to a JSON object. They are sent in the URL's query string, with brackets for nested
+    /// objects and arrays. If serialization fails, the client logs an error and connects without params.
     #[must_use]
     pub fn with_params(self, params: impl Serialize) -> Self {
         let params = serde_json::to_value(params).unwrap_or_else(|error| {
@@ -120,9 +122,10 @@ impl ClientSocketOptions {
         Self { params: ParamSource::Value(params), ..self }
     }
 
-    /// The same as [`with_params`](Self::with_params), with a function that is called for each attempt to connect. If
-    /// it fails or [takes more than 20 s](Self::with_timeout), the attempt fails and the socket tries again. It is also
-    /// called when a Wingbeat server asks to renew a socket that expires.
+    /// Like [`with_params`](Self::with_params), but calls a function to get the params for each connection attempt.
+    ///
+    /// The function is also called when a Wingbeat server asks the client to renew an expiring socket. If it fails or
+    /// [takes more than 20 s](Self::with_timeout), the attempt fails and the socket tries again.
     #[must_use]
     pub fn with_params_from<F, E>(self, params: impl Fn() -> F + MaybeSend + MaybeSync + 'static) -> Self
     where
@@ -132,8 +135,8 @@ impl ClientSocketOptions {
         self.with_cached_params_from(move |_| params())
     }
 
-    /// The same as [`with_params_from`](Self::with_params_from), for a function that caches a token. Its argument is that
-    /// of [`with_cached_auth_token_from`](Self::with_cached_auth_token_from).
+    /// Like [`with_params_from`](Self::with_params_from), but for a function that caches a token. Its argument has the
+    /// same meaning as in [`with_cached_auth_token_from`](Self::with_cached_auth_token_from).
     #[must_use]
     pub fn with_cached_params_from<F, E>(self, params: impl Fn(bool) -> F + MaybeSend + MaybeSync + 'static) -> Self
     where
@@ -143,15 +146,16 @@ impl ClientSocketOptions {
         Self { params: ParamSource::function(params), ..self }
     }
 
-    /// Sets a token that is not visible in the URL. It travels as a WebSocket subprotocol, or in the header
-    /// `x-phoenix-authtoken` of long polls.
+    /// Sets a token to send outside the URL.
+    ///
+    /// The token is sent as a WebSocket subprotocol or, with long polling, in the `x-phoenix-authtoken` header.
     #[must_use]
     pub fn with_auth_token(self, token: impl Into<String>) -> Self {
         Self { auth_token: Some(ParamSource::Value(token.into())), ..self }
     }
 
-    /// The same as [`with_auth_token`](Self::with_auth_token), with a function that is called for each attempt to
-    /// connect, and for each renewal of a socket that expires.
+    /// Like [`with_auth_token`](Self::with_auth_token), but calls a function to get the token for each connection
+    /// attempt and each renewal.
     ///
     /// ```
     /// # use wingbeat_channels_client::*;
@@ -167,9 +171,10 @@ impl ClientSocketOptions {
         self.with_cached_auth_token_from(move |_| token())
     }
 
-    /// The same as [`with_auth_token_from`](Self::with_auth_token_from), for a function that caches its token. The
-    /// function gets `true` if it must skip the cache: the token was refused or expires within 20 s, a join lacks a
-    /// right, or you have called [`Socket::reauth`](crate::Socket::reauth).
+    /// Like [`with_auth_token_from`](Self::with_auth_token_from), but for a function that caches its token.
+    ///
+    /// The function receives `true` if it must skip its cache. This happens when the token was rejected or expires
+    /// within 20 s, when a join lacks a permission, or when you call [`Socket::reauth`](crate::Socket::reauth).
     ///
     /// ```
     /// # use wingbeat_channels_client::*;
@@ -195,68 +200,69 @@ impl ClientSocketOptions {
 
     /// Sets how long the server may take to reply to a push, a join or a leave. Default: 10 s.
     ///
-    /// Your functions that provide the params, the auth token or the byte stream (`with_dialer`) may each take 20 s, or
-    /// this timeout if it is longer.
+    /// Your params, auth token and `with_dialer` functions can each take up to 20 s, or this timeout if it is longer.
     #[must_use]
     pub fn with_timeout(self, timeout: Duration) -> Self {
         Self { timeout, ..self }
     }
 
-    /// Sets the time from the reply to a heartbeat until the next heartbeat, and how long the server may take to reply.
-    /// Default: 30 s each.
+    /// Sets how often to send heartbeats, and how long the server can take to reply. Default: 30 s each.
     ///
-    /// After `timeout`, the client closes the connection and reconnects, unless the server has meanwhile sent anything,
-    /// or has read some of the output that waited before the heartbeat.
+    /// `interval` is the time from the reply to one heartbeat until the next heartbeat. If no reply arrives within
+    /// `timeout`, the client closes the connection and reconnects. It keeps waiting if the server has sent anything in
+    /// the meantime, or has read some of the output that was queued before the heartbeat.
     ///
-    /// The client also tests a doubtful connection with an extra heartbeat, and reconnects if nothing arrives in time.
-    /// A test takes longer while the client's own output may still be on its way.
+    /// # Extra heartbeats
+    /// If the connection may be dead, the client tests it with an extra heartbeat, and reconnects if nothing arrives in
+    /// time. A test takes longer while the client's own output may still be in transit.
     ///
-    /// | a test begins when | limit for a WebSocket | limit for long poll |
+    /// | a test starts when | timeout for a WebSocket | timeout for long polling |
     /// |---|---|---|
     /// | the page is online again | 3 s | 3 s |
     /// | the page is visible again after a minute without a message | 3 s | 3 s |
     /// | the page is visible again sooner | up to `timeout` | 3 s |
     /// | a push, a join or a leave times out | `timeout` | no test |
     ///
-    /// Outside of a browser, and with long poll, a join or a leave that times out starts the test of 3 s instead. The
-    /// JavaScript client follows the table, but begins the last test after half of the push's timeout. A test of 3 s
-    /// takes a tenth of `timeout` if that is longer.
+    /// Outside a browser, and with long polling, a join or a leave that times out starts the 3-second test instead. If
+    /// a tenth of `timeout` is longer than 3 s, it replaces the 3 s. The JavaScript client follows the table, but
+    /// starts the last test after half of the push's timeout.
     #[must_use]
     pub fn with_heartbeat(self, interval: Duration, timeout: Duration) -> Self {
         Self { heartbeat_interval: interval, heartbeat_timeout: timeout, ..self }
     }
 
-    /// Sets the delays before reconnecting. Default: [`Delays::reconnect`]. After a refusal with `Retry-After`, the
-    /// client first waits for that time (at most an hour), plus up to 50 %.
+    /// Sets the delays before reconnecting. Default: [`Delays::reconnect`]. If the server's rejection includes
+    /// `Retry-After`, the client first waits for that time (at most an hour), plus up to 50% jitter.
     #[must_use]
     pub fn with_reconnect(self, reconnect: Delays) -> Self {
         Self { reconnect, ..self }
     }
 
-    /// Sets whether to reconnect after the server closes the connection with code 1000. Default: true, like phoenix.js
-    /// since 1.8.16, because proxies and load balancers also send this code. If false, the socket stays disconnected
-    /// until you call [`reconnect`](crate::Socket::reconnect).
+    /// Sets whether to reconnect after the server closes the connection with code 1000. Default: `true`, like
+    /// phoenix.js since 1.8.16, because proxies and load balancers also send this code. If `false`, the socket stays
+    /// disconnected until you call [`reconnect`](crate::Socket::reconnect).
     #[must_use]
     pub fn with_reconnects_after_normal_close(self, reconnects_after_normal_close: bool) -> Self {
         Self { reconnects_after_normal_close, ..self }
     }
 
-    /// Sets the delays before rejoining a channel. Default: [`Delays::rejoin`]. After a refusal with `retry_after_ms`,
-    /// the client first waits for that time (at most an hour), plus up to 50 %.
+    /// Sets the delays before rejoining a channel. Default: [`Delays::rejoin`]. If the server's rejection includes
+    /// `retry_after_ms`, the client first waits for that time (at most an hour), plus up to 50% jitter.
     #[must_use]
     pub fn with_rejoin(self, rejoin: Delays) -> Self {
         Self { rejoin, ..self }
     }
 
-    /// Sets how many pushes per channel may wait for the join, and how many bytes may wait to be written. Default: 100
-    /// pushes and 16 MiB. A single message may be larger.
+    /// Sets how many pushes per channel can wait for the join, and how many bytes can wait to be written. Default: 100
+    /// pushes and 16 MiB. A single message can be larger than the byte limit.
     ///
-    /// Beyond either limit, pushes fail with [`BufferFull`](crate::PushError::BufferFull). Joins, leaves, renewals and
-    /// heartbeats are still sent. The [handlers of questions](crate::Channel::answer) pause while more than half of
-    /// `bytes` is used.
+    /// Above either limit, pushes fail with [`BufferFull`](crate::PushError::BufferFull). Joins, leaves, renewals and
+    /// heartbeats are still sent. [Question handlers](crate::Channel::answer) pause while more than half of `bytes` is
+    /// in use.
     ///
-    /// After a push has failed this way, the channel rejects further pushes until its earlier ones have a reply or have
-    /// timed out. Then it rejoins. Otherwise the server's channel would get later pushes without the failed one.
+    /// After a push has failed this way, the channel rejects new pushes until each earlier one has received a reply or
+    /// timed out, and then it rejoins. Otherwise, the server would handle later pushes without knowing that one was
+    /// missing.
     #[must_use]
     pub fn with_max_buffered(self, pushes: usize, bytes: usize) -> Self {
         Self { max_buffered_pushes: pushes, max_buffered_bytes: bytes, ..self }
@@ -268,14 +274,15 @@ impl ClientSocketOptions {
         Self { transport, ..self }
     }
 
-    /// Switches to long poll if the WebSocket does not open within `after`, or does not answer within `after` once it
-    /// is open. By default, there is no fallback.
+    /// Switches to long polling if the WebSocket does not open within `after`, or does not answer within `after` once
+    /// it is open. By default, there is no fallback.
     #[must_use]
     pub fn with_long_poll_fallback(self, after: Duration) -> Self {
         Self { long_poll_fallback: Some(after), ..self }
     }
 
-    /// Shares with other sockets whether long poll was necessary. By default, each socket first tries a WebSocket.
+    /// Lets several sockets share the knowledge that they need long polling. By default, each socket first tries a
+    /// WebSocket.
     #[must_use]
     pub fn with_fallback_memory(self, fallback_memory: FallbackMemory) -> Self {
         Self { fallback_memory, ..self }
@@ -287,9 +294,10 @@ impl ClientSocketOptions {
         Self { seed: Some(seed), ..self }
     }
 
-    /// Sets how long a long-poll request may wait for its response, and then for each further part of it. Servers hold
-    /// a request for 10 s if they have no messages. Default: 20 s. A request with messages may wait 1 s longer for each
-    /// 2,000 bytes, up to 5 min, so that large messages cross a slow link.
+    /// Sets how long a long-polling request waits for its response, and then for each later part of it. Default: 20 s.
+    ///
+    /// Servers hold a request for 10 s if they have no messages. A request that carries messages can wait 1 s longer
+    /// for every 2,000 bytes, up to 5 min, so that large messages can cross a slow link.
     #[must_use]
     pub fn with_long_poll_timeout(self, long_poll_timeout: Duration) -> Self {
         Self { long_poll_timeout, ..self }

@@ -11,7 +11,8 @@ use wingbeat_phoenix::Payload;
 use crate::discards::DiscardLog;
 use crate::error::PushError;
 
-/// The reply to a push, a join or a leave. Await it to get the server's response, or the reason why there is none.
+/// The pending reply to a push, a join or a leave. Await it to get the server's response, or the reason why there is
+/// none.
 ///
 /// The message is sent even if you drop this value or never await it. The reply is kept until you await it. If
 /// the client cannot send a push whose result you have dropped, it logs a warning, at most once a minute per channel.
@@ -38,7 +39,7 @@ impl Push {
     /// Waits for the response and parses it as `T`. Dropping the future does not cancel the message.
     ///
     /// # Errors
-    /// The same as when you await the push, and [`PushError::Unreadable`] if the response does not fit `T`.
+    /// Returns the same errors as awaiting the push, and [`PushError::Unreadable`] if the response does not fit `T`.
     pub async fn parse<T: DeserializeOwned>(self) -> Result<T, PushError> {
         let response = self.await?;
         response.parse().map_err(|error| PushError::Unreadable(error.into()))

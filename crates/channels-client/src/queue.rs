@@ -39,7 +39,7 @@ pub enum EventError {
     /// This many events were dropped before the next one, because the application read too slowly.
     #[error("{0} events were lost: the application did not read them in time")]
     Lagged(u64),
-    /// The channel was disconnected for longer than the server's history reaches, so events are missing here. Only
+    /// The channel was disconnected for so long that the server's history no longer has all of the missed events. Only
     /// channels [with history](crate::Channel::with_history) report this.
     #[error("events were missed that the server no longer holds: load the state anew")]
     Gap,

@@ -5,8 +5,8 @@ use crate::long_poll::NoSession;
 use crate::system;
 
 impl SocketError {
-    /// The HTTP status with which the server refused a WebSocket or a long-poll session, such as 403 for a bad token.
-    /// `None` for other errors, and for a WebSocket in a browser, which hides the status.
+    /// Returns the HTTP status with which the server rejected a WebSocket or a long-poll session, such as 403 for a bad
+    /// token. Returns `None` for other errors, and for a WebSocket in a browser, which hides the status.
     #[must_use]
     pub fn status(&self) -> Option<u16> {
         let Self::Connect(error) = self else { return None };

@@ -20,8 +20,7 @@ use crate::socket_inner::SocketInner;
 use crate::state::{ConnectionEnd, SocketState};
 use crate::system::{self, MaybeSend, MaybeSync, Sendable};
 
-/// A connection to a Phoenix or Wingbeat server that reconnects automatically, with any number of channels. Clones are
-/// handles of the same socket.
+/// A connection to a Phoenix or Wingbeat server that carries any number of channels and reconnects automatically.
 ///
 /// ```
 /// # use serde_json::json;
@@ -38,21 +37,35 @@ use crate::system::{self, MaybeSend, MaybeSync, Sendable};
 /// # }
 /// ```
 ///
-/// A background task on the tokio runtime, or on the browser's event loop, runs the socket. When the last clone and the
-/// last channel are dropped, it closes the connection with code 1000 and ends.
+/// Clones share the same socket. It runs in a background task on the tokio runtime or on the browser's event loop. When
+/// its last clone and its last channel are dropped, it closes the connection with code 1000.
+///
+/// # Order of calls
+/// Calls take effect in order, even if there's no `await` between them:
+///
+/// - `state` immediately reflects a `join`, `leave`, `disconnect` or `reconnect`.
+/// - After [`reconnect`](Self::reconnect), [`opened`](Self::opened) waits for the new connection.
+/// - A newly registered callback receives the next message. A callback receives nothing after `off` or `leave`, unless
+///   another thread has already started delivering a message to it.
+/// - An `async` method such as [`disconnect`](Self::disconnect) takes effect when it is first polled.
+///
+/// # Logging
+/// If you don't set callbacks for errors, the client logs a warning with the cause instead: when an outage begins, when
+/// a join keeps failing, and when a channel crashes or the server closes it. Setting [`on_error`](Self::on_error)
+/// replaces the warning about failed connection attempts.
 #[derive(Clone)]
 pub struct Socket(Arc<SocketInner>);
 
 impl Socket {
     /// Connects to the socket mounted at `url`, such as `wss://example.org/socket`, and reconnects whenever the
-    /// connection is lost. Returns at once; use [`opened`](Self::opened) to wait for the connection. A user and
-    /// password in the URL are sent as `Authorization: Basic`.
+    /// connection is lost. This function returns immediately. To wait for the connection, use [`opened`](Self::opened).
+    /// A username and password in the URL are sent as `Authorization: Basic`.
     ///
     /// In a browser, `url` may be a path on the server of the page, such as `/socket`, and must have no user or
     /// password.
     ///
     /// # Errors
-    /// `url` is invalid, or there is no tokio runtime. Failed attempts to connect are reported to
+    /// Returns an error if `url` is invalid, or there is no tokio runtime. Failed connection attempts are reported to
     /// [`on_error`](Self::on_error).
     pub fn connect(url: &str, mut options: ClientSocketOptions) -> Result<Self, InvalidSocket> {
         let address = SocketUrl::parse(&options.take_url(url)?)?;
@@ -80,9 +93,9 @@ impl Socket {
         Channel::new(self.0.clone(), Topic::from(topic), payload)
     }
 
-    /// The same as [`channel`](Self::channel), with a function that is called for the payload of each join and rejoin,
-    /// for example to get a new token. If it fails, the join fails with [`PushError::Params`] and the channel tries
-    /// again. The function is also called when a Wingbeat server asks to renew the channel's token.
+    /// Like [`channel`](Self::channel), but with a function that is called for the payload of each join and rejoin, for
+    /// example to get a new token. If it fails, the join fails with [`PushError::Params`] and the channel tries again.
+    /// The function is also called when a Wingbeat server asks to renew the channel's token.
     #[must_use]
     pub fn channel_with<F, P, E>(
         &self,
@@ -97,8 +110,8 @@ impl Socket {
         self.channel_with_cached(topic, move |_| payload())
     }
 
-    /// The same as [`channel_with`](Self::channel_with), for a function that caches a token. The function gets `true` if
-    /// it must skip the cache, because the token was refused or expires within 20 s.
+    /// Like [`channel_with`](Self::channel_with), but for a function that caches a token. The function gets `true` if
+    /// it must skip the cache, because the token was rejected or expires within 20 s.
     #[must_use]
     pub fn channel_with_cached<F, P, E>(
         &self,
@@ -117,8 +130,8 @@ impl Socket {
         Channel::new(self.0.clone(), Topic::from(topic), payload)
     }
 
-    /// Waits until the socket is connected or disconnected, and returns whether it is connected. While attempts to
-    /// connect fail, it keeps waiting. Cancel-safe.
+    /// Waits until the socket is connected or disconnected, and returns whether it is connected. It keeps waiting while
+    /// connection attempts fail. This method is cancel-safe.
     pub async fn opened(&self) -> bool {
         let mut announced = self.0.announced.clone();
         loop {
@@ -134,45 +147,53 @@ impl Socket {
         }
     }
 
-    /// Returns the current state, which shows a [`disconnect`](Self::disconnect) or a [`reconnect`](Self::reconnect) at
-    /// once.
+    /// Returns the current state. It immediately reflects a [`disconnect`](Self::disconnect) or a
+    /// [`reconnect`](Self::reconnect).
     #[must_use]
     pub fn state(&self) -> SocketState {
         self.0.inbox.with_states(|states| states.socket())
     }
 
-    /// Sends a heartbeat and returns the time until the server's reply. Cancel-safe.
+    /// Sends a heartbeat and returns the time until the server's reply. This method is cancel-safe.
     ///
     /// # Errors
-    /// There is no connection, or it was lost before the reply.
+    /// Returns an error if there is no connection, or it was lost before the reply.
     pub async fn ping(&self) -> Result<Duration, PushError> {
         let (answer, rtt) = oneshot::channel();
         self.0.inbox.send(DriverCommand::Ping(answer));
         rtt.await.unwrap_or(Err(PushError::Closed))
     }
 
-    /// Sends fresh params and a fresh auth token over the open connection, for example because the user's rights have
-    /// changed. Refused channels then try again to join. On the standalone server, joined channels renew their own
-    /// tokens. A guest reconnects. Cancel-safe.
+    /// Sends fresh params and a fresh auth token over the open connection.
     ///
-    /// If your function fails or the server's refusal is temporary, the client tries again with the delays of a
-    /// reconnect, until the server has a new token. [`renewed`](Self::renewed) waits for that.
+    /// Call this when the user's permissions have changed, for example. Channels that were rejected then try to join
+    /// again. On the standalone server, joined channels renew their own tokens, and a guest reconnects.
     ///
-    /// Without a connection, or during a `disconnect`, this call fails the unsent pushes of the channels that you have
-    /// left, because the next connection may be another user's.
+    /// If your function fails or the server's rejection is temporary, the client retries with the reconnect delays
+    /// until the server has a new token. To wait for that, use [`renewed`](Self::renewed).
+    ///
+    /// If the socket is disconnected or disconnecting, this call fails the unsent pushes of any channels that you have
+    /// left, because the next connection may belong to a different user.
+    ///
+    /// This method is cancel-safe.
     ///
     /// # Errors
-    /// Your function has failed, or the server has refused the token or did not answer in time. Without a connection, the
-    /// error is [`PushError::Disconnected`], and the next connection gets a fresh token. If the token belongs to another
-    /// user, the error is [`PushError::UserChanged`], and the socket reconnects as that user.
+    /// Returns an error if your function fails, or if the server rejects the token or doesn't reply in time.
+    ///
+    /// Returns [`PushError::Disconnected`] if there is no connection. The next connection then uses a fresh token.
+    ///
+    /// Returns [`PushError::UserChanged`] if the token belongs to a different user. The socket then reconnects as that
+    /// user.
     pub async fn reauth(&self) -> Result<(), PushError> {
         let (answer, reply) = oneshot::channel();
         self.0.inbox.send(DriverCommand::Reauth(Responder::Push(answer)));
         reply.await.unwrap_or(Err(PushError::Closed)).map(drop)
     }
 
-    /// Waits until the server has accepted a token that was fetched after the latest [`reauth`](Self::reauth), whoever
-    /// its user is. Returns at once if that has happened, or if you have not called `reauth`. Cancel-safe.
+    /// Waits until the server has accepted a token that was fetched after the latest [`reauth`](Self::reauth), no
+    /// matter which user it belongs to.
+    ///
+    /// Returns immediately if that has already happened, or if you haven't called `reauth`. This method is cancel-safe.
     ///
     /// ```
     /// # use wingbeat_channels_client::*;
@@ -184,42 +205,51 @@ impl Socket {
     /// # }
     /// ```
     ///
-    /// # Errors
-    /// [`PushError::Timeout`] after the socket's [`timeout`](ClientSocketOptions::with_timeout), and
-    /// [`PushError::Disconnected`] if you disconnect meanwhile. The socket may then still be the former user's. After a
-    /// timeout the client keeps trying, and you can wait again.
+    /// # Switch users
+    /// To switch users on the same socket:
     ///
-    /// [`PushError::Refused`] if the server refuses a renewal for good: it refuses even a fresh token, it cannot renew
-    /// this socket, or your function has given no token. Later calls fail in the same way, until you call `reauth` again
-    /// or the server accepts a new token. If the server refuses a new connection instead, this call times out, and
-    /// [`SocketError::TokenRefused`] is reported.
+    /// - Leave the previous user's channels, so that none of their pending pushes are sent as the next user.
+    /// - Make your token function return the new token, and call `reauth`.
+    /// - If you disconnected on logout, call [`reconnect`](Self::reconnect).
+    /// - Await `renewed`. Don't join or push until it succeeds, because until then the socket may still belong to the
+    ///   previous user.
+    ///
+    /// # Errors
+    /// Returns [`PushError::Timeout`] after the socket's [`timeout`](ClientSocketOptions::with_timeout), and
+    /// [`PushError::Disconnected`] if you disconnect while waiting. In both cases, the socket may still belong to the
+    /// previous user. After a timeout, the client keeps trying, and you can call this method again.
+    ///
+    /// Returns [`PushError::Refused`] if the renewal has failed permanently: the server rejects even a fresh token, the
+    /// server can't renew this socket, or your function returned no token. Later calls fail in the same way until you
+    /// call `reauth` again or the server accepts a new token. If the server rejects a new connection instead, this call
+    /// times out, and the socket reports [`SocketError::TokenRefused`].
     pub async fn renewed(&self) -> Result<(), PushError> {
         let (answer, reply) = oneshot::channel();
         self.0.inbox.send(DriverCommand::AwaitRenewed(Responder::Push(answer)));
         reply.await.unwrap_or(Err(PushError::Closed)).map(drop)
     }
 
-    /// Disconnects until you call [`reconnect`](Self::reconnect). Earlier messages are still sent. The channels stay
-    /// and rejoin after the next connect.
+    /// Disconnects the socket until you call [`reconnect`](Self::reconnect), and waits for the connection to close.
     ///
-    /// If pushes wait for a join, the socket first finishes its running attempts to connect and to join. It starts no
-    /// further attempt to connect, and stops waiting when these pushes time out. If you call `reconnect` or
-    /// `reauth` meanwhile, the unsent pushes of the channels that you have left fail.
+    /// Earlier messages and finished answers to the server's questions are still sent. The socket keeps its channels,
+    /// and they rejoin when it reconnects. Once you have polled the future, the socket disconnects even if you drop it.
     ///
-    /// Waits until the connection is closed. Once you have polled the future, the socket disconnects even if you drop
-    /// it.
+    /// # Pending pushes
+    /// If pushes are waiting for a join, the socket first finishes any connection or join attempt that is already
+    /// underway. It starts no new connection attempt, and it stops waiting when those pushes time out. If you call
+    /// `reconnect` or `reauth` in the meantime, the unsent pushes of any channels that you have left fail.
     ///
-    /// If the server stops reading or answering, the connection's `write_timeout` and `close_timeout` limit the wait.
-    /// With long poll, `long_poll_timeout` does. In a browser, the wait ends after 5 s in which nothing could be sent.
-    ///
-    /// `close_timeout` also applies to a close with 1000. Answers to questions that are ready are sent before the
-    /// close.
+    /// # Timeouts
+    /// If the server stops reading or responding, the connection's `write_timeout` and `close_timeout` limit the wait.
+    /// Unlike in the WebSocket client, `close_timeout` also applies when closing with code 1000. With long polling,
+    /// `long_poll_timeout` limits the wait. In a browser, the wait ends after 5 s in which nothing could be sent.
     pub async fn disconnect(&self) {
         self.disconnect_with(CloseCode::NORMAL, "").await;
     }
 
-    /// The same as [`disconnect`](Self::disconnect), with a close code and reason. A browser sends only 1000 and 3000
-    /// to 4999; with another code the client closes without code and reason, and writes an error to the console.
+    /// Like [`disconnect`](Self::disconnect), but with a close code and reason. A browser can send only 1000 and the
+    /// codes from 3000 to 4999. With any other code, the client closes without a code or reason, and writes an error to
+    /// the console.
     pub async fn disconnect_with(&self, code: CloseCode, reason: &str) {
         system::check_close_code(code);
         let (done, is_done) = oneshot::channel();
@@ -228,14 +258,17 @@ impl Socket {
         let _ = is_done.await;
     }
 
-    /// Connects again after [`disconnect`](Self::disconnect), or after the server closed with code 1000 while
-    /// [reconnecting](ClientSocketOptions::with_reconnects_after_normal_close) after it is turned off. It also ends
-    /// the wait before a reconnect, even one for `Retry-After`. While the socket is opening or open, it does nothing.
+    /// Reconnects a socket that is disconnected or waiting to reconnect.
+    ///
+    /// Call this after [`disconnect`](Self::disconnect), or after the server has closed with code 1000 if you
+    /// [disabled reconnecting](ClientSocketOptions::with_reconnects_after_normal_close) for that case. It also skips
+    /// the current reconnect delay, even one that the server requested with `Retry-After`. If the socket is opening or
+    /// already open, this does nothing.
     pub fn reconnect(&self) {
         self.0.inbox.send(DriverCommand::Connect);
     }
 
-    /// Calls `callback` each time the connection opens, and at once if it is already open.
+    /// Calls `callback` each time the connection opens, and immediately if it is already open.
     pub fn on_open(&self, callback: impl FnMut() + MaybeSend + 'static) -> CallbackRef {
         let mut callback = Sendable::new(callback);
         self.add(|id| SocketListener::Open(id, Box::new(move || (*callback)())))
@@ -247,7 +280,7 @@ impl Socket {
         self.add(|id| SocketListener::Close(id, Box::new(move |end| callback(end))))
     }
 
-    /// Calls `callback` with errors that concern no channel, such as a failed attempt to connect.
+    /// Calls `callback` with errors that don't belong to a channel, such as a failed connection attempt.
     pub fn on_error(&self, callback: impl FnMut(&SocketError) + MaybeSend + 'static) -> CallbackRef {
         let mut callback = Sendable::new(callback);
         self.add(|id| SocketListener::Error(id, Box::new(move |error| callback(error))))
@@ -259,7 +292,7 @@ impl Socket {
         self.add(|id| SocketListener::Message(id, Box::new(move |message| callback(message))))
     }
 
-    /// Removes a callback of the socket. A call of it that another thread has begun still finishes.
+    /// Removes a callback from the socket. If another thread is already running the callback, that call still finishes.
     pub fn off(&self, callback: CallbackRef) {
         self.0.inbox.send(DriverCommand::Forget { channel: None, callback: Some(callback.0), event: None });
     }

@@ -5,13 +5,13 @@ use wingbeat_websocket::CloseCode;
 /// The state of a [`Socket`](crate::Socket).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SocketState {
-    /// The socket is connecting, or waits before the next attempt.
+    /// The socket is connecting, or waiting for the next attempt.
     Connecting,
     /// The socket is connected.
     Open,
-    /// The socket is disconnected and does not reconnect: you called [`disconnect`](crate::Socket::disconnect), or the
-    /// server closed with code 1000 and
-    /// [reconnecting](crate::ClientSocketOptions::with_reconnects_after_normal_close) after it is turned off.
+    /// The socket is disconnected and won't reconnect. Either you called [`disconnect`](crate::Socket::disconnect), or
+    /// the server closed with code 1000 and you
+    /// [disabled reconnecting](crate::ClientSocketOptions::with_reconnects_after_normal_close) for that case.
     Disconnected,
 }
 
@@ -30,12 +30,12 @@ pub struct ConnectionEnd {
 pub enum ChannelState {
     /// The channel is not joined yet, or closed permanently.
     Closed,
-    /// The channel waits for the connection or for the reply to its join.
+    /// The channel is waiting for the connection or for the reply to its join.
     Joining,
     /// The server has accepted the join, and the channel can send and receive.
     Joined,
-    /// The channel was lost, its join was refused, or you have disconnected the socket. It rejoins automatically.
+    /// The channel was lost, its join was rejected, or you have disconnected the socket. It rejoins automatically.
     Errored,
-    /// The channel waits for the server to confirm that it left.
+    /// The channel is waiting for the server to confirm that it left.
     Leaving,
 }

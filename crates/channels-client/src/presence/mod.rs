@@ -14,7 +14,7 @@ use crate::lock::lock;
 use crate::queue::ReceivedEvent;
 use crate::system::{MaybeSend, Sendable};
 
-/// Follows who is present in a channel's topic. The server must track presence there.
+/// Keeps a list of who is present in a channel's topic. The server must track presence in that topic.
 ///
 /// ```no_run
 /// # use serde_json::json;
@@ -29,7 +29,8 @@ use crate::system::{MaybeSend, Sendable};
 /// # }
 /// ```
 ///
-/// It keeps its channel joined. There is one callback of each kind; setting another replaces it.
+/// A `Presence` keeps its channel joined. It has one callback of each kind, so setting a callback replaces the previous
+/// one.
 #[derive(Clone)]
 pub struct Presence {
     _channel: Channel,
@@ -49,13 +50,14 @@ struct PresenceInner {
 }
 
 impl Presence {
-    /// Follows `channel`. Call this before [`Channel::join`], because the server sends the list right after the join.
+    /// Starts tracking the presence list of `channel`. Call this before [`Channel::join`], because the server sends the
+    /// list right after the join.
     #[must_use]
     pub fn new(channel: &Channel) -> Self {
         Self::with_events(channel, "presence_state", "presence_diff")
     }
 
-    /// The same as [`new`](Self::new), for servers that use other names for the events `presence_state` and
+    /// Like [`new`](Self::new), but for servers that use other names for the events `presence_state` and
     /// `presence_diff`.
     #[must_use]
     pub fn with_events(channel: &Channel, state: &str, diff: &str) -> Self {
@@ -67,22 +69,22 @@ impl Presence {
         Self { _channel: channel.clone(), inner }
     }
 
-    /// Returns who is present now, by key. The returned list does not change. While you hold it, the next change must
-    /// copy the list.
+    /// Returns who is present now, by key. The result is a snapshot that never changes. If you hold on to it, the next
+    /// change has to copy the list.
     #[must_use]
     pub fn list(&self) -> Arc<Presences> {
         lock(&self.inner.tracker).presences.clone()
     }
 
-    /// Calls `callback` for each key with new metas: with the key, its previous entry if it had one, and an entry that
-    /// has only the new metas.
+    /// Calls `callback` for each key that gains metas. It receives the key, the key's previous entry if there was one,
+    /// and an entry with only the new metas.
     pub fn on_join(&self, callback: impl FnMut(&str, Option<&Entry>, &Entry) + MaybeSend + 'static) {
         let mut callback = Sendable::new(callback);
         *lock(&self.inner.on_join) = Some(Box::new(move |key, before, joined| callback(key, before, joined)));
     }
 
-    /// Calls `callback` for each key that has lost metas: with the key, an entry with the remaining metas, which may be
-    /// none, and an entry with the removed ones.
+    /// Calls `callback` for each key that loses metas. It receives the key, an entry with the remaining metas (which
+    /// may be empty), and an entry with the removed ones.
     pub fn on_leave(&self, callback: impl FnMut(&str, &Entry, &Entry) + MaybeSend + 'static) {
         let mut callback = Sendable::new(callback);
         *lock(&self.inner.on_leave) = Some(Box::new(move |key, remaining, left| callback(key, remaining, left)));

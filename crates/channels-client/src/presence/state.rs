@@ -15,10 +15,10 @@ use serde_json::{Map, Value};
 /// likely includes it.
 const MAX_EARLY: usize = 1000;
 
-/// Who is present, by key, for example a user's id.
+/// The presence list, indexed by key. A key is usually a user ID.
 pub type Presences = BTreeMap<String, Arc<Entry>>;
 
-/// Everything that is present under one key, for example the tabs and devices of one user.
+/// The presences under one key, such as one user's tabs and devices.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[non_exhaustive]
 pub struct Entry {
@@ -44,7 +44,7 @@ impl Meta {
     /// Parses the tracked fields as `T`.
     ///
     /// # Errors
-    /// The fields do not fit `T`.
+    /// Returns an error if the fields do not fit `T`.
     pub fn parse<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
         T::deserialize(&self.fields)
     }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use crate::options::Transport;
 
-/// Remembers whether the [fallback to long poll](crate::ClientSocketOptions::with_long_poll_fallback) was necessary.
-/// Sockets that get clones of one value share it, like the pages of one browser session.
+/// Remembers whether the [fallback to long polling](crate::ClientSocketOptions::with_long_poll_fallback) was necessary.
+/// To share this knowledge between sockets, give each a clone of the same value.
 #[derive(Clone, Debug, Default)]
 pub struct FallbackMemory(Arc<AtomicBool>);
 

@@ -19,9 +19,9 @@ impl ClientSocketOptions {
         Self { connect, ..self }
     }
 
-    /// Sets a function that opens the streams to the server, instead of a network connection. Such a stream can be a
-    /// tunnel, or a [`duplex`](tokio::io::duplex) in a test. [`DialOptions`](wingbeat_client::DialOptions) then have no
-    /// effect: the function must provide TLS and proxies itself. It [may take 20 s](Self::with_timeout).
+    /// Sets a function that opens each stream to the server, replacing the normal network connection. Such a stream can
+    /// be a tunnel, or a [`duplex`](tokio::io::duplex) in a test. [`DialOptions`](wingbeat_client::DialOptions) then
+    /// have no effect: the function must provide TLS and proxies itself. It [may take 20 s](Self::with_timeout).
     #[must_use]
     pub fn with_dialer<F, S>(self, dial: impl Fn() -> F + Send + Sync + 'static) -> Self
     where
