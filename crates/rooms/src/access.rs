@@ -9,8 +9,9 @@ use wingbeat_channels::{
 use crate::membership::{Membership, enter};
 use crate::room::Room;
 
-/// Decides which clients of a socket may enter the rooms of the type `R`, and what they may call. Route the topics to
-/// an [`AuthorizedChannel`].
+/// Decides which clients can join rooms of type `R`, and which calls they can make.
+///
+/// Implement this for your socket type, and route the room's topics to an [`AuthorizedChannel`].
 ///
 /// ```
 /// # use serde_json::json;
@@ -55,8 +56,10 @@ use crate::room::Room;
     note = "implement `Authorize<{R}>` for it, or admit all its clients with `RoomChannel`"
 )]
 pub trait Authorize<R: Room>: Socket {
-    /// Runs at each join of `topic`, on the node of the client, before the room is loaded. `payload` is that of the
-    /// join. The client gets a refusal as the reply.
+    /// Decides whether the client can join `topic`, and which calls it can make.
+    ///
+    /// This runs on the client's node for every join, before the room is loaded. `payload` is the join payload. If you
+    /// return a `Refusal`, the client receives it as the reply to its join.
     fn authorize(
         &self,
         topic: &Topic,
@@ -65,9 +68,10 @@ pub trait Authorize<R: Room>: Socket {
     ) -> impl Future<Output = Result<Access<R>, Refusal>> + Send;
 }
 
-/// A client's access to a room of the type `R`: its meta, such as a name and a role, and the calls that it may make.
-/// The access lasts until the channel ends. A room withdraws it with [`RoomContext::kick`](crate::RoomContext::kick).
-/// [`Authorize`] has an example.
+/// A client's access to a room of type `R`: its meta, such as a name and a role, and the calls that it can make.
+///
+/// The access lasts until the channel ends. A room can revoke it with [`RoomContext::kick`](crate::RoomContext::kick).
+/// See [`Authorize`] for an example.
 #[must_use]
 pub struct Access<R: Room> {
     meta: Result<Payload, PayloadError>,
@@ -82,13 +86,14 @@ pub(crate) fn unauthorized() -> Outcome {
 }
 
 impl<R: Room> Access<R> {
-    /// Allows every call of [`Room::In`]. The room gets `meta` as [`Member::meta`](crate::Member::meta).
+    /// Creates an access that allows every variant of [`Room::In`]. The room receives `meta` as
+    /// [`Member::meta`](crate::Member::meta).
     pub fn new(meta: impl IntoPayload) -> Self {
         Self { meta: meta.into_payload(), filter: Box::new(|_| true) }
     }
 
-    /// Allows only the calls for which `allows` returns `true`, and which earlier filters allow. Others get an `error`
-    /// with the reason `unauthorized`, and do not reach the room.
+    /// Allows only the calls for which `allows` returns `true`, provided that any earlier filters allow them too. Any
+    /// other call is rejected with the reason `unauthorized` and never reaches the room.
     ///
     /// The filter runs on the client's node, before the call is sent. The client's earlier calls may not have run by
     /// then.
@@ -98,8 +103,10 @@ impl<R: Room> Access<R> {
     }
 }
 
-/// A channel that asks the socket `S` to [authorize](Authorize) each client for the room `R`. It passes only the
-/// client's allowed calls on to the room.
+/// A channel that asks the socket `S` to [authorize](Authorize) each client for the room `R`.
+///
+/// It forwards only the calls that the client is allowed to make, and [pipelines](crate::RoomChannel#pipelined-calls)
+/// them like a `RoomChannel`.
 pub struct AuthorizedChannel<S, R: Room> {
     membership: Membership<R>,
     filter: CallFilter<R>,

@@ -17,7 +17,7 @@ use crate::task::{self, RoomHandle, RoomTask};
 /// The application's state of an endpoint.
 pub(crate) type State<A> = Arc<dyn AsRef<A> + Send + Sync>;
 
-/// The context of a room's callbacks: the room's members, and the methods to send to them, start tasks and set a timer.
+/// Lets a room's callbacks list members, send messages, start tasks and set a timer.
 ///
 /// ```
 /// # use serde_json::json;
@@ -36,41 +36,44 @@ pub struct RoomContext<R: Room> {
 }
 
 impl<R: Room> RoomContext<R> {
-    /// The application's state.
+    /// Returns the application's state.
     pub fn state(&self) -> &R::State {
         (*self.state).as_ref()
     }
 
-    /// The topic of the room.
+    /// Returns the topic of the room.
     pub fn topic(&self) -> &Topic {
         self.audience.address.topic()
     }
 
-    /// The endpoint of the node that owns the room, for example to broadcast to other topics.
+    /// Returns the endpoint of the node that owns the room, for example to broadcast to other topics.
     pub fn endpoint(&self) -> &EndpointHandle {
         &self.audience.endpoint
     }
 
-    /// A number that grows with each load of this topic on any node, and with each failed save. It is below 2^53.
+    /// Returns the room's fencing token, which increases each time the room is loaded on any node and each time a save
+    /// fails.
     ///
-    /// Use it to keep an old save from overwriting newer data. A save can reach your store late: after it has timed
-    /// out, or after its node has lost the room. So store the generation with the room, both in [`load`](Room::load)
-    /// and in [`save`](Room::save). Write only if the stored generation is not greater than this one.
+    /// Use it to keep a stale save from overwriting newer data. A write can reach your database late, after the save
+    /// has timed out or after its node has lost the room. Store the generation with the room in both
+    /// [`load`](Room::load) and [`save`](Room::save), and write only if the stored generation isn't greater than this
+    /// one.
     ///
-    /// A generation is roughly the time in microseconds. It comes from the broker's clock, or from the node's clock if
-    /// there is no broker. If that clock is set back, a store that compares generations refuses loads until the clock
-    /// has caught up.
+    /// The generation is roughly the current time in microseconds, and is less than 2^53. It comes from the broker's
+    /// clock, or from the node's clock if there is no broker. If that clock is set back, a database that compares
+    /// generations rejects loads until the clock has caught up.
     pub fn generation(&self) -> u64 {
         self.audience.generation + u64::from(self.audience.failed_saves)
     }
 
-    /// The members on all nodes, in no particular order.
+    /// Returns the members on all nodes, in no particular order.
     pub fn members(&self) -> impl ExactSizeIterator<Item = &Member> {
         self.audience.members()
     }
 
     /// Sends `event` to all members, in order with the room's other broadcasts and pushes. Other subscribers of the
-    /// topic get it as any broadcast. A [history](wingbeat_channels::Endpoint::with_history) does not keep it.
+    /// topic receive it as an ordinary broadcast. It isn't stored in the topic's
+    /// [history](wingbeat_channels::Endpoint::with_history).
     ///
     /// If the payload is neither a JSON object nor bytes, or the event is [reserved](BroadcastError::Reserved), the
     /// room sends nothing and logs an error. It does not panic, because all members would lose their unsaved changes.
@@ -79,21 +82,22 @@ impl<R: Room> RoomContext<R> {
         log_unsent(self.topic(), sent);
     }
 
-    /// As [`broadcast`](Self::broadcast), but not to `member`.
+    /// Like [`broadcast`](Self::broadcast), but skips `member`.
     pub fn broadcast_from(&mut self, member: &Member, event: &str, payload: impl IntoPayload) {
         let sent = self.try_broadcast_from(member, event, payload);
         log_unsent(self.topic(), sent);
     }
 
-    /// As [`broadcast`](Self::broadcast), but only to the member with this [id](Member::id), if it is still there. To
-    /// push to several, collect their ids first: `let ids: Vec<_> = cx.members().map(Member::id).collect();`.
+    /// Like [`broadcast`](Self::broadcast), but sends only to the member with this [ID](Member::id), if it is still in
+    /// the room. To push to several members, collect their IDs first:
+    /// `let ids: Vec<_> = cx.members().map(Member::id).collect();`.
     pub fn push(&mut self, member: u64, event: &str, payload: impl IntoPayload) {
         let sent = self.try_push(member, event, payload);
         log_unsent(self.topic(), sent);
     }
 
-    /// As [`broadcast`](Self::broadcast), but returns an error instead of logging it. Use it for an event or a payload
-    /// that came from a client, and change the room's state only if it succeeds.
+    /// Like [`broadcast`](Self::broadcast), but returns an error instead of logging it. Use it for an event or a
+    /// payload that came from a client, and change the room's state only if it succeeds.
     ///
     /// ```
     /// # use wingbeat_channels::Outcome;
@@ -107,16 +111,17 @@ impl<R: Room> RoomContext<R> {
     /// ```
     ///
     /// # Errors
-    /// The payload is neither a JSON object nor bytes, or the event is reserved. Nobody gets the message then.
+    /// Returns an error if the payload is neither a JSON object nor bytes, or the event is reserved. In that case,
+    /// nothing is sent.
     pub fn try_broadcast(&mut self, event: &str, payload: impl IntoPayload) -> Result<(), BroadcastError> {
         self.audience.broadcast(event, hooks::check(event, payload)?, None);
         Ok(())
     }
 
-    /// As [`broadcast_from`](Self::broadcast_from), but returns an error instead of logging it.
+    /// Like [`broadcast_from`](Self::broadcast_from), but returns an error instead of logging it.
     ///
     /// # Errors
-    /// As [`try_broadcast`](Self::try_broadcast).
+    /// Returns the same errors as [`try_broadcast`](Self::try_broadcast).
     pub fn try_broadcast_from(
         &mut self,
         member: &Member,
@@ -127,36 +132,40 @@ impl<R: Room> RoomContext<R> {
         Ok(())
     }
 
-    /// As [`push`](Self::push), but returns an error instead of logging it.
+    /// Like [`push`](Self::push), but returns an error instead of logging it.
     ///
     /// # Errors
-    /// As [`try_broadcast`](Self::try_broadcast). A member that has left is no error.
+    /// Returns the same errors as [`try_broadcast`](Self::try_broadcast). Pushing to a member that has left is not an
+    /// error.
     pub fn try_push(&mut self, member: u64, event: &str, payload: impl IntoPayload) -> Result<(), BroadcastError> {
         self.audience.push(member, event, hooks::check(event, payload)?);
         Ok(())
     }
 
-    /// As [`broadcast`](Self::broadcast), for a variant of an enum with `#[serde(tag = "event", content = "payload")]`.
-    /// For any other value, the room sends nothing and logs an error.
+    /// Like [`broadcast`](Self::broadcast), but takes a variant of an enum with
+    /// `#[serde(tag = "event", content = "payload")]`. For any other value, the room sends nothing and logs an error.
     pub fn broadcast_event(&mut self, event: impl Serialize) {
         let sent = split(event).and_then(|raw| self.try_broadcast(&raw.event, raw.payload));
         log_unsent(self.topic(), sent);
     }
 
-    /// As [`broadcast_from`](Self::broadcast_from), for an enum as in [`broadcast_event`](Self::broadcast_event).
+    /// Like [`broadcast_from`](Self::broadcast_from), but takes an enum variant as described in
+    /// [`broadcast_event`](Self::broadcast_event).
     pub fn broadcast_event_from(&mut self, member: &Member, event: impl Serialize) {
         let sent = split(event).and_then(|raw| self.try_broadcast_from(member, &raw.event, raw.payload));
         log_unsent(self.topic(), sent);
     }
 
-    /// As [`push`](Self::push), for an enum as in [`broadcast_event`](Self::broadcast_event).
+    /// Like [`push`](Self::push), but takes an enum variant as described in [`broadcast_event`](Self::broadcast_event).
     pub fn push_event(&mut self, member: u64, event: impl Serialize) {
         let sent = split(event).and_then(|raw| self.try_push(member, &raw.event, raw.payload));
         log_unsent(self.topic(), sent);
     }
 
-    /// Starts a task for work that waits, such as a request to another service. The room goes on serving meanwhile. The
-    /// task changes the room with [`RoomHandle::update`].
+    /// Starts a background task for slow work, such as a request to another service.
+    ///
+    /// The room keeps handling joins and calls while the task runs. To change the room, the task calls
+    /// [`RoomHandle::update`].
     ///
     /// ```
     /// # use serde_json::json;
@@ -182,13 +191,13 @@ impl<R: Room> RoomContext<R> {
     /// # }
     /// ```
     ///
-    /// The task keeps the room loaded, even without members. It is cancelled when the room ends, and the next load does
-    /// not restart it.
+    /// The task keeps the room in memory, even if the room has no members. It is canceled when the room ends, and isn't
+    /// restarted when the room is loaded again.
     ///
-    /// A drain first closes the connections, and then waits for the task for up to three quarters of its remaining
-    /// time. Meanwhile the room stays on this node, and serves the members on other nodes.
+    /// The task runs on a worker, so it must not block its thread. If it panics, the room is saved and reloaded.
     ///
-    /// The task runs on a worker, so it must not block its thread. If it panics, the room is saved and loaded again.
+    /// During a drain, the server first closes its connections, and then waits for the task for up to three quarters of
+    /// the remaining time. Until then, the room stays on this node and keeps serving members on other nodes.
     pub fn spawn<F: Future<Output = ()> + Send + 'static>(
         &mut self,
         task: impl FnOnce(RoomHandle<R>) -> F,
@@ -196,12 +205,8 @@ impl<R: Room> RoomContext<R> {
         task::spawn(&mut self.audience, task)
     }
 
-    /// Makes [`Room::handle_timer`] run once, after `delay`. A room has one timer, so this replaces an earlier one.
-    ///
-    /// The timer keeps the room loaded, unless the node has [too many rooms](crate::RoomOptions::with_max_rooms). It is
-    /// not saved, and a drain does not wait for it. So save the deadline with the room, and set the timer again in
-    /// [`load`](Room::load). A timer that is due runs before any later join or call, and a delay of zero in `load` makes
-    /// it run before the first one. A timer that is always due again lets the waiting calls through after 16 runs or 1 s.
+    /// Schedules [`Room::handle_timer`] to run once, after `delay`. A room has only one timer, so this replaces any
+    /// earlier one.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -211,6 +216,24 @@ impl<R: Room> RoomContext<R> {
     /// cx.set_timer(Duration::from_secs(30));
     /// # }
     /// ```
+    ///
+    /// The timer keeps the room in memory, unless the node has [too many rooms](crate::RoomOptions::with_max_rooms).
+    ///
+    /// A timer that is due runs before any later join or call. If a timer keeps becoming due again, the room handles
+    /// the waiting calls after 16 runs or 1 s.
+    ///
+    /// # Preserve a deadline across restarts
+    /// The timer isn't saved, and a drain doesn't wait for it. To keep a deadline, such as the end of an auction, save
+    /// it as a `SystemTime`. Then restore the timer in [`load`](Room::load) with
+    /// `cx.set_timer(deadline.duration_since(SystemTime::now()).unwrap_or_default())`. If the deadline has passed,
+    /// `handle_timer` runs before the first join or call, so the auction can't accept a late bid.
+    ///
+    /// - Close the auction in `handle_timer` without rechecking the deadline. In a test, the timer follows a simulated
+    ///   clock while `SystemTime::now()` follows the real one, so the deadline would still appear to be in the future.
+    /// - A room is loaded only when someone joins or calls it. If the auction must close even when the room is empty,
+    ///   have a background job call each room whose deadline has passed.
+    /// - A deadline can pass during an outage. After a node is killed, its rooms are unreachable for up to 15 s. To
+    ///   give your users that time back, extend the deadline in `load`.
     pub fn set_timer(&mut self, delay: Duration) {
         self.audience.agenda().set_timer(Some(tokio::time::Instant::now().into_std() + delay.min(FOREVER)));
     }
@@ -220,12 +243,10 @@ impl<R: Room> RoomContext<R> {
         self.audience.agenda().set_timer(None);
     }
 
-    /// Removes the member with this [id](Member::id), if it is still there. It gets what the room has sent so far, and
-    /// then `phx_close`, so its client does not join again by itself. [`Room::handle_leave`] runs after the current
-    /// callback. If an outage has already made the client join again, the kick ends that join, too.
+    /// Removes the member with this [ID](Member::id), if it is still in the room.
     ///
-    /// To keep the client out, also refuse it in [`Room::handle_join`]. During `handle_join`, the joining client is not
-    /// a member yet, so `kick` has no effect on it.
+    /// The client receives everything the room has sent so far, followed by `phx_close`, which tells it not to rejoin
+    /// automatically. [`Room::handle_leave`] runs after the current callback.
     ///
     /// ```
     /// # use wingbeat_rooms::*;
@@ -237,21 +258,34 @@ impl<R: Room> RoomContext<R> {
     /// }
     /// # }
     /// ```
+    ///
+    /// To keep the client out, also reject it in [`Room::handle_join`]. During `handle_join`, the joining client isn't
+    /// a member yet, so `kick` has no effect on it.
+    ///
+    /// During an outage, the client might receive `phx_error` instead of `phx_close` and rejoin automatically. The kick
+    /// then usually arrives late and removes the client again.
     pub fn kick(&mut self, member: u64) {
         self.audience.kick(member, Some(Dismissal::Kicked));
     }
 
-    /// Ends the room after the current callback. Its tasks are cancelled, and it is saved and dropped. The members get
-    /// what the room has sent, and then `phx_close`, so their clients do not join again by themselves.
+    /// Ends the room after the current callback.
     ///
-    /// A waiting or later join or call loads the room again. To prevent that, record in your store that the room has
-    /// ended, and return a refusal from [`Room::load`]. Do not call `end` in every `load` instead: callers would wait
-    /// until their timeout, and then get `room unavailable`.
+    /// The server cancels the room's tasks, saves the room and unloads it. Members receive everything the room has
+    /// sent, followed by `phx_close`, which tells their clients not to rejoin automatically. During an outage, a client
+    /// might receive `phx_error` instead and rejoin, and nothing removes it a second time.
+    ///
+    /// Any waiting or later join or call loads the room again. To prevent this, record in your database that the room
+    /// has ended, and return a `Refusal` from [`Room::load`]. Don't call `end` in every `load` instead, because callers
+    /// would wait for their timeout and then get `room unavailable`.
     pub fn end(&mut self) {
         self.audience.agenda().is_finished = true;
     }
 
-    /// Declares that the current callback changes nothing that [`save`](Room::save) stores, as when a cursor moves.
+    /// Declares that the current callback changes nothing that needs to be [saved](Room::save), for example because a
+    /// user only moved their cursor.
+    ///
+    /// The server can't tell whether a callback changed the room's state. Without this call, it treats every run of a
+    /// `handle_*` callback as a change, even if the callback rejects the call or is canceled.
     pub fn skip_save(&mut self) {
         self.audience.is_changing = false;
     }

@@ -20,7 +20,7 @@ use crate::options::RoomOptions;
 use crate::room::Room;
 use crate::slot::RoomSlot;
 
-/// Gives [`Endpoint`] the method [`with_room`](Self::with_room). `A` is the endpoint's state.
+/// Adds the [`with_room`](Self::with_room) method to [`Endpoint`]. `A` is the endpoint's state.
 ///
 /// ```
 /// # use wingbeat_channels::*;
@@ -32,8 +32,8 @@ use crate::slot::RoomSlot;
 /// # }
 /// ```
 pub trait WithRoom<A>: Sized {
-    /// Gives each topic that matches `pattern`, an exact topic or a prefix such as `board:*`, a room of the type `R`.
-    /// If several patterns match, the first one counts. All nodes of a cluster need the same patterns.
+    /// Registers the room type `R` for every topic that matches `pattern`. The pattern is an exact topic or a prefix
+    /// such as `board:*`. If several patterns match, the first one wins. All nodes of a cluster need the same patterns.
     ///
     /// The endpoint must have the room's [`State`](Room::State), so call [`with_state`](Endpoint::with_state) first.
     /// The endpoint does not start if `pattern` has a `*` before its end, or if the adapter has no
@@ -42,7 +42,7 @@ pub trait WithRoom<A>: Sized {
     /// # Several nodes
     /// The first node that acquires a topic owns its room, until the node releases the topic or loses its lease. A node
     /// has one lease of 10 s for all its rooms, so idle rooms cost the broker nothing. If a node cannot renew its
-    /// lease, it saves its rooms at once, and stops serving them after 8 s.
+    /// lease, it saves its rooms immediately, and stops serving them after 8 s.
     ///
     /// Each member on another node gets its snapshot through the broker. The snapshot must arrive within the
     /// [timeout](RoomOptions::with_timeout) of the join. Rooms share the link between two nodes fairly, so many joins

@@ -103,7 +103,7 @@ mod summary;
 mod task;
 
 pub use access::{Access, Authorize, AuthorizedChannel};
-/// The type for a call with a binary payload, as in `enum Edit { Update(Bytes) }`.
+/// The payload of a binary call, as in `enum Edit { Update(Bytes) }`.
 pub use bytes::Bytes;
 pub use channel::RoomChannel;
 pub use context::RoomContext;

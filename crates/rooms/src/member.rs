@@ -2,7 +2,7 @@
 
 use wingbeat_channels::Payload;
 
-/// One channel in a room. A client that joins again is a new member.
+/// A client that has joined a room. Each tab is a separate member, and a client that rejoins is a new member.
 ///
 /// ```
 /// # use serde_json::json;
@@ -27,18 +27,19 @@ pub struct Member {
 }
 
 impl Member {
-    /// A number that no other member has, on any node. It is below 2^53, so JavaScript reads it exactly.
+    /// Returns an ID that is unique among the members on all nodes. It is less than 2^53, so JavaScript can represent
+    /// it exactly.
     pub fn id(&self) -> u64 {
         self.id
     }
 
-    /// The id of the client's socket, as [`Socket::id`](wingbeat_channels::Socket::id) has returned it.
+    /// Returns the ID of the client's socket, which comes from [`Socket::id`](wingbeat_channels::Socket::id).
     pub fn socket_id(&self) -> Option<&str> {
         self.socket_id.as_deref()
     }
 
-    /// The value that the application has passed to [`Access::new`](crate::Access::new) or [`enter`](crate::enter),
-    /// such as a name and a role. Read it with [`Payload::parse`].
+    /// Returns the value that you passed to [`Access::new`](crate::Access::new) or [`enter`](crate::enter), such as a
+    /// name and a role. Read it with [`Payload::parse`].
     pub fn meta(&self) -> &Payload {
         &self.meta
     }

@@ -23,26 +23,30 @@ use crate::runner::Runner;
 use crate::search::{Search, into_result};
 use crate::slot::{OfferResult, RoomSlot, WithdrawGuard};
 
-/// Enters the room of the channel's topic, on whichever node it is. Call it in [`Channel::join`], once the client is
-/// authorized. The room gets `meta` as [`Member::meta`]. Returns the membership, which the channel must keep, and the
-/// snapshot, which must be the reply to the join. [`Membership`] has an example.
+/// Makes the channel a member of its topic's room, no matter which node the room runs on.
 ///
-/// The client then gets each later broadcast of the room once and in order, also if `join` waits for something else
-/// before it returns. If that is not possible, or the server ends the room, the channel ends with `phx_error`.
+/// Call this in [`Channel::join`], after you have authorized the client. The room receives `meta` as [`Member::meta`].
+/// Store the returned membership in the channel, and send the returned snapshot as the join reply. See [`Membership`]
+/// for an example.
+///
+/// The client then receives each later broadcast from the room once and in order, even if `join` awaits something else
+/// before it returns. If the server can't deliver a broadcast, or if it ends the room, the channel closes with
+/// `phx_error`.
 ///
 /// If a [renewal](wingbeat_channels::Socket::reauth) repeats `join` with the same `meta`, the member stays in the room,
-/// and the snapshot is an empty object. With another `meta`, this returns an error, and the client rejoins.
+/// and the snapshot is an empty object. With a different `meta`, this function returns an error, and the client
+/// rejoins.
 ///
 /// This function does not compile for a channel that [intercepts](Channel::INTERCEPT) broadcasts, because intercepting
 /// would change their order. Use [`RoomContext::push`](crate::RoomContext::push) for messages that only some members
 /// may see.
 ///
 /// # Errors
-/// The refusal of [`Room::load`] or [`Room::handle_join`], or one of the server's reasons in
-/// `docs/guide/room-reference.md`.
+/// Returns the `Refusal` from [`Room::load`] or [`Room::handle_join`], or one of the server's own errors, which are
+/// listed in `docs/guide/room-reference.md`.
 ///
 /// # Panics
-/// Outside of `join`.
+/// Panics if called outside `join`.
 pub async fn enter<R: Room>(
     cx: &mut Context<impl Channel>,
     meta: impl IntoPayload,
@@ -128,7 +132,7 @@ async fn join(
     }
 }
 
-/// A channel's membership in a room of the type `R`. The member leaves when this is dropped.
+/// A channel's membership in a room of type `R`. Dropping it leaves the room.
 ///
 /// ```
 /// # use serde_json::json;
@@ -223,24 +227,31 @@ enum RoomLocation {
 }
 
 impl<R: Room> Membership<R> {
-    /// Calls the room, at most once, and returns its outcome, which `handle_in` can return as it is. If the room does
-    /// not answer, the outcome is an `error` reply with one of the reasons in `docs/guide/room-reference.md`.
+    /// Sends a call to the room and returns the outcome, which `handle_in` can return unchanged.
     ///
-    /// A member's calls run in order, and none is skipped. If a call cannot reach the room, or [times
-    /// out](crate::RoomOptions::with_timeout) before it begins, the channel ends with `phx_error` and no later call
-    /// runs. There is one exception: if you set
-    /// [`RoomOptions::with_max_waiting_calls`](crate::RoomOptions::with_max_waiting_calls), later calls still run after
-    /// that limit has refused one.
+    /// The call runs at most once. If the room doesn't respond, the outcome is an `error` reply with one of the reasons
+    /// listed in `docs/guide/room-reference.md`.
     ///
-    /// A channel handles one push at a time. So if `handle_in` waits for this call, each push of the client takes its
-    /// own save, and a round trip if the room is on another node. [`RoomChannel`](crate::RoomChannel) and
-    /// [`AuthorizedChannel`](crate::AuthorizedChannel) do not have this limit.
+    /// Dropping the future cancels the call, unless it has already started or was sent to another node. A canceled call
+    /// also closes the channel with `phx_error`.
     ///
-    /// Dropping the future drops the call, unless it has begun or was sent to another node. A dropped call also ends
-    /// the channel with `phx_error`.
+    /// # Ordering
+    /// Calls often depend on each other, so the room runs each member's calls in order, without skipping any. If a call
+    /// can't reach the room, finds its queue full, or [times out](crate::RoomOptions::with_timeout) before it starts,
+    /// no later call runs. Instead, the server closes the channel with `phx_error` and the reason `room unavailable`,
+    /// and the client rejoins.
+    ///
+    /// There is one exception: if you set
+    /// [`RoomOptions::with_max_waiting_calls`](crate::RoomOptions::with_max_waiting_calls) explicitly, a member whose
+    /// call fails with `room busy` stays in the room, and its later calls still run.
+    ///
+    /// # Latency
+    /// A channel handles one push at a time. If `handle_in` awaits this call, each of the client's pushes waits for its
+    /// own save and, if the room is on another node, for a round trip. [`RoomChannel`](crate::RoomChannel) and
+    /// [`AuthorizedChannel`](crate::AuthorizedChannel) don't have this limit.
     ///
     /// # Panics
-    /// If `call` has to be [serialized](Room::In), and that fails.
+    /// Panics if `call` has to be [serialized](Room::In) and serialization fails.
     pub async fn call(&self, call: R::In) -> Outcome {
         let Seat { stay, recipient } = &*self.seat;
         if recipient.has_ended() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// The upper bound of all durations in the options, so that adding one to an `Instant` cannot overflow.
 pub(crate) const FOREVER: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
 
-/// The options of the rooms that match one pattern.
+/// Options for all rooms that match one pattern.
 ///
 /// ```
 /// use std::time::Duration;
@@ -32,7 +32,7 @@ pub struct RoomOptions {
 }
 
 impl RoomOptions {
-    /// The default options.
+    /// Returns the default options.
     pub fn new() -> Self {
         Self {
             tick: None,
@@ -47,13 +47,14 @@ impl RoomOptions {
         }
     }
 
-    /// Sets the interval of [`Room::handle_tick`](crate::Room::handle_tick), at least 1 ms. Default: no ticks.
+    /// Sets the interval between calls to [`Room::handle_tick`](crate::Room::handle_tick). Default: no ticks. The
+    /// minimum is 1 ms.
     pub fn with_tick(self, interval: Duration) -> Self {
         Self { tick: Some(interval.clamp(Duration::from_millis(1), FOREVER)), ..self }
     }
 
-    /// Makes the room reply at once, and save `delay` after its first unsaved change. If a node is killed or a room
-    /// panics, the changes of this time are lost, even those that were confirmed.
+    /// Makes the room reply immediately, and save once `delay` has passed since its first unsaved change. If the node
+    /// is killed or the room panics, any unsaved changes are lost, even if a reply has confirmed them.
     ///
     /// With [`with_save_before_reply(true)`](Self::with_save_before_reply), replies still wait, and `delay` applies
     /// only to changes that no reply waits for. By default, those are saved after 1 s.
@@ -61,51 +62,58 @@ impl RoomOptions {
         Self { save_after: delay.min(FOREVER), saves_before_reply: self.saves_before_reply.or(Some(false)), ..self }
     }
 
-    /// Sets whether the reply to a call or a join waits until all changes so far are saved. This also holds for a call
-    /// that changes nothing, because its reply may report an earlier change. Default: yes, unless you call
-    /// [`with_save_after`](Self::with_save_after).
+    /// Sets whether replies to calls and joins wait until all earlier changes are saved. Default: `true`, unless you
+    /// call [`with_save_after`](Self::with_save_after).
     ///
-    /// Broadcasts and pushes never wait. A call that returns `Outcome::NoReply` neither waits nor makes the room save
-    /// sooner. Nothing waits in a room that does not implement [`save`](crate::Room::save).
+    /// Even a call that changes nothing waits, because its reply may reveal an earlier change. Broadcasts and pushes
+    /// never wait. A call that returns `Outcome::NoReply` neither waits nor makes the room save sooner. If the room
+    /// doesn't implement [`save`](crate::Room::save), nothing waits.
     ///
-    /// All waiting replies share one save. If that save fails, their callers get the error `not saved`, and so do later
-    /// ones until a save succeeds. The room still keeps the changes of all these calls.
+    /// All waiting replies share one save. If that save fails, their callers get the `not saved` error, and so do later
+    /// callers until a save succeeds. The room still keeps the changes that these calls made.
     pub fn with_save_before_reply(self, saves_before_reply: bool) -> Self {
         Self { saves_before_reply: Some(saves_before_reply), ..self }
     }
 
-    /// Sets how long a room without members, tasks and timer stays in memory after its last call. Default: 30 s.
+    /// Sets how long a room with no members, tasks or timer stays in memory after its last call. Default: 30 s.
     pub fn with_unload_after(self, delay: Duration) -> Self {
         Self { unload_after: delay.min(FOREVER), ..self }
     }
 
-    /// Sets how long a join or a call waits for the room. Default: 5 s, half the timeout of Phoenix clients. A
-    /// member has one call at a time in the room's queue, so the timeout of a push begins only after the push before it.
+    /// Sets how long a join or a call waits for the room. Default: 5 s, which is half the timeout of Phoenix clients.
+    ///
+    /// Each member has only one call in the room's queue at a time, so a push's timeout doesn't start until the
+    /// previous push has been handled.
+    ///
+    /// The server cancels a callback after 30 s, because one that hangs would block its room forever. To give the
+    /// `handle_*` callbacks more time, set this timeout to more than 30 s. During a shutdown, the server needs to leave
+    /// time to save the room, so it cancels a `handle_*` callback as soon as it exceeds this timeout.
     pub fn with_timeout(self, timeout: Duration) -> Self {
         Self { timeout: timeout.min(FOREVER), ..self }
     }
 
-    /// Sets how many rooms of this pattern one node may have in memory. Default: 250,000. At this limit, the node
-    /// unloads the rooms without members and tasks early. If there are none, joins and calls that need another room are
-    /// refused with `too many rooms`.
+    /// Sets how many rooms that match this pattern each node keeps in memory. Default: 250,000.
+    ///
+    /// At the limit, the node unloads rooms that have no members or tasks early. If there are none, joins and calls
+    /// that would load another room are rejected with `too many rooms`.
     pub fn with_max_rooms(self, max_rooms: usize) -> Self {
         Self { max_rooms, ..self }
     }
 
-    /// Sets how many joins and calls may wait for one room, at least 1. Default: 20,000. The server refuses further
-    /// ones with `room busy`.
+    /// Sets how many joins and calls can be queued for one room. Default: 20,000. The minimum is 1.
     ///
-    /// By default, a member whose call is refused must also join again. If you set a limit here, the member stays in
-    /// the room, and its later calls run without the refused one.
+    /// When the queue is full, the server rejects new ones with `room busy`. By default, a member whose call is
+    /// rejected also has to rejoin. If you set this limit explicitly, the member stays in the room, and its later calls
+    /// run without the rejected one.
     ///
-    /// The waiting joins and calls from other nodes may also take at most 32 MiB, or less if the node is short of
-    /// memory.
+    /// Queued joins and calls from other nodes are also limited to 32 MiB, or less if the node is low on memory.
     pub fn with_max_waiting_calls(self, max_calls: usize) -> Self {
         Self { max_waiting_calls: max_calls.max(1), has_own_call_limit: true, ..self }
     }
 
-    /// Sets the size of the largest snapshot, as it is sent. Default: 4 MiB. A join that would get a larger one is
-    /// refused with `snapshot too large`, and the server logs an error.
+    /// Sets the maximum size of a serialized snapshot, in bytes. Default: 4 MiB.
+    ///
+    /// Above the limit, the server rejects the join with `snapshot too large` and logs an error.
     pub fn with_max_snapshot_bytes(self, max_bytes: usize) -> Self {
         Self { max_snapshot_bytes: max_bytes, ..self }
     }

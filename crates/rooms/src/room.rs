@@ -13,7 +13,8 @@ use wingbeat_channels::{Outcome, Refusal, Topic};
 use crate::context::RoomContext;
 use crate::member::Member;
 
-/// Why a room cannot be loaded or saved. `?` converts any error into it.
+/// An error from loading or saving a room. The `?` operator converts any `Send + Sync + 'static` error into it, as well
+/// as `String` and `&str`.
 pub type RoomError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The shared state of one topic. In a cluster, one node holds the room, and its members may be on any node.
@@ -62,55 +63,63 @@ pub type RoomError = Box<dyn std::error::Error + Send + Sync>;
 /// }
 /// ```
 ///
-/// A room is loaded at the first join or call, and saved and dropped some time after its last member has left. Its
-/// callbacks run one at a time, so `&mut self` needs no lock. Write them as `async fn`. They run on the workers, so
-/// **they must not block their thread**: use `tokio::task::spawn_blocking` for blocking calls.
+/// The server loads a room on the first join or call. Some time after the last member leaves, it saves and unloads the
+/// room. Callbacks run one at a time, so you can use `&mut self` without a lock. Write them as `async fn`. They run on
+/// the workers, so **they must not block their thread**. For blocking work, use `tokio::task::spawn_blocking`.
 ///
 /// Each `handle_*` callback counts as a change that must be saved, unless it calls [`RoomContext::skip_save`]. By
 /// default, a reply [waits for that save](crate::RoomOptions::with_save_before_reply).
 ///
-/// If such a callback panics, the server drops the room without a save. The members join again, which loads the room
-/// again. A callback may wait for 30 s, or for the room's [timeout](crate::RoomOptions::with_timeout) if that is
-/// longer. After that, the server cancels the callback at its `await` and saves the room as it is. The members then
-/// join again.
+/// # When a callback fails
+///
+/// If a `handle_*` callback panics, the server drops the room without saving it. The members rejoin, which loads the
+/// room again.
+///
+/// A callback can run for 30 s, or for the room's [timeout](crate::RoomOptions::with_timeout) if that is longer. After
+/// that, the server cancels the callback at its current `await` and saves the room as it is. The members then rejoin.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a room",
     note = "a room has a `State` type, an `In` type (serde), `load` and `handle_call`"
 )]
 pub trait Room: Sized + Send + 'static {
-    /// The endpoint's state, such as a pool of database connections; `()` if none.
+    /// The endpoint's state, such as a database pool. Use `()` if you have none.
     type State: Send + Sync + 'static;
 
-    /// The calls of the room. For calls of clients, use an enum with `#[serde(tag = "event", content = "payload")]`. A
-    /// variant such as `Update(Bytes)` takes a binary push.
+    /// The calls that the room handles.
     ///
-    /// Calls are serialized to travel between nodes, so a field that serde skips does not arrive. Debug builds and the
-    /// testing kit serialize all calls, so that a test on one node reveals such a field.
+    /// For calls from clients, use an enum with `#[serde(tag = "event", content = "payload")]`. A variant such as
+    /// `Update(Bytes)` accepts a binary push.
+    ///
+    /// A call to a room on another node is serialized, so any `#[serde(skip)]` field loses its value on the way. Debug
+    /// builds and the `testing` module serialize every call, so you can catch this problem on a single node.
     type In: Serialize + DeserializeOwned + Send + 'static;
 
-    /// Creates the room, usually from your store. This may take 30 s. Loading does not count as a change that must be
-    /// saved.
+    /// Creates the room on the first join or call, usually by reading it from your database.
     ///
-    /// An error refuses all waiting joins and calls. If the error is a [`Refusal`], the callers get it unchanged. The
-    /// server logs any other error, and the callers get `internal error`.
+    /// Loading times out after 30 s. It doesn't count as a change that needs to be saved.
+    ///
+    /// If this returns an error, all waiting joins and calls are rejected. Callers receive a [`Refusal`] unchanged. For
+    /// any other error, the server logs it and callers receive `internal error`.
     fn load(topic: &Topic, cx: &mut RoomContext<Self>) -> impl Future<Output = Result<Self, RoomError>> + Send;
 
-    /// The reply to the join of `member`. It is made right after [`handle_join`](Self::handle_join). Default: `{}`.
+    /// Returns the state to send in the join reply to `member`. It is called right after
+    /// [`handle_join`](Self::handle_join). Default: `{}`.
     fn snapshot(&self, member: &Member) -> impl Serialize {
         let _ = member;
         serde_json::Map::new()
     }
 
-    /// The reply to the join as bytes. If this returns `None`, as it does by default, [`snapshot`](Self::snapshot) is
-    /// the reply.
+    /// Returns a binary snapshot to send in the join reply. If this returns `None`, as it does by default, the server
+    /// sends the result of [`snapshot`](Self::snapshot) instead.
     fn binary_snapshot(&self, member: &Member) -> Option<Bytes> {
         let _ = member;
         None
     }
 
-    /// Handles a call of a member or, if `from` is `None`, of a [route or job](crate::call). The caller gets the
-    /// outcome after the broadcasts of this call. [`Outcome::Stop`] ends the channel that has called, not the room. For
-    /// a reply with bytes, return `Outcome::ok(Payload::Binary(bytes))`.
+    /// Handles a call from a member or, if `from` is `None`, from an [HTTP route or background job](crate::call).
+    ///
+    /// The caller receives the outcome after any broadcasts that the call triggered. To reply with bytes, return
+    /// `Outcome::ok(Payload::Binary(bytes))`. [`Outcome::Stop`] closes the caller's channel, not the room.
     fn handle_call(
         &mut self,
         call: Self::In,
@@ -118,10 +127,10 @@ pub trait Room: Sized + Send + 'static {
         cx: &mut RoomContext<Self>,
     ) -> impl Future<Output = Outcome> + Send;
 
-    /// Admits `member`, or refuses it. Default: admits all.
+    /// Admits or rejects a joining client. By default, everyone is admitted.
     ///
-    /// `member` is not yet one of the [members](RoomContext::members), so it gets no broadcast or push from this
-    /// callback. Its snapshot is made afterwards, and so includes what this callback has changed.
+    /// `member` isn't one of the room's [members](RoomContext::members) yet, so it receives no broadcasts or pushes
+    /// from this callback. Its snapshot is taken afterward, and includes any changes that this callback makes.
     fn handle_join(
         &mut self,
         member: &Member,
@@ -132,34 +141,98 @@ pub trait Room: Sized + Send + 'static {
         async { Ok(()) }
     }
 
-    /// Runs when an admitted member is gone, even if the member's node has crashed. It does not run for the remaining
-    /// members when the room ends. So do not save a list of members: the list would be out of date at the next load.
+    /// Called when a member leaves or is removed, even if the member's node has crashed.
+    ///
+    /// This isn't called for the remaining members when the room ends. Don't save a list of members, because it would
+    /// be out of date the next time the room is loaded.
+    ///
+    /// This room keeps a list of who is connected for its snapshot, and excludes the list from its saved state:
+    ///
+    /// ```
+    /// use serde::{Deserialize, Serialize};
+    /// use std::collections::BTreeMap;
+    /// use serde_json::json;
+    /// use wingbeat_channels::{Outcome, Refusal, Topic};
+    /// use wingbeat_rooms::{Member, Room, RoomContext, RoomError};
+    ///
+    /// #[derive(Default, Serialize, Deserialize)]
+    /// struct Quiz {
+    ///     round: u32,
+    ///     #[serde(skip)] // empty after each load, and refilled as members rejoin
+    ///     connected: BTreeMap<u64, String>, // names by member ID
+    /// }
+    ///
+    /// #[derive(Deserialize)]
+    /// struct Player {
+    ///     name: String,
+    /// }
+    ///
+    /// impl Room for Quiz {
+    ///     type State = ();
+    ///     type In = ();
+    ///
+    ///     async fn load(_: &Topic, _: &mut RoomContext<Self>) -> Result<Self, RoomError> {
+    ///         Ok(Self::default())
+    ///     }
+    ///
+    ///     async fn handle_join(
+    ///         &mut self,
+    ///         member: &Member,
+    ///         cx: &mut RoomContext<Self>,
+    ///     ) -> Result<(), Refusal> {
+    ///         cx.skip_save();
+    ///         let Player { name } = member.meta().parse()?;
+    ///         cx.broadcast("entered", json!({ "id": member.id(), "name": name }));
+    ///         self.connected.insert(member.id(), name);
+    ///         Ok(())
+    ///     }
+    ///
+    ///     async fn handle_leave(&mut self, member: &Member, cx: &mut RoomContext<Self>) {
+    ///         cx.skip_save();
+    ///         self.connected.remove(&member.id());
+    ///         cx.broadcast("left", json!({ "id": member.id() }));
+    ///     }
+    ///
+    ///     fn snapshot(&self, _: &Member) -> impl Serialize {
+    ///         json!({ "round": self.round, "connected": self.connected })
+    ///     }
+    ///
+    ///     async fn handle_call(&mut self, _: (), _: Option<&Member>, _: &mut RoomContext<Self>) -> Outcome {
+    ///         Outcome::NoReply
+    ///     }
+    /// }
+    /// ```
+    ///
+    /// The joining client doesn't receive its own `entered` broadcast, because it isn't a member yet. Its name arrives
+    /// in the snapshot instead.
     fn handle_leave(&mut self, member: &Member, cx: &mut RoomContext<Self>) -> impl Future<Output = ()> + Send {
         let _ = member;
         cx.skip_save();
         async {}
     }
 
-    /// Runs at the interval of [`RoomOptions::with_tick`](crate::RoomOptions::with_tick) while the room is loaded.
-    /// `elapsed` is the time since the last tick. Ticks that the room was too busy for are left out.
+    /// Called at the interval set by [`RoomOptions::with_tick`](crate::RoomOptions::with_tick) while the room is
+    /// loaded. `elapsed` is the time since the last tick. If the room is too busy for a tick, it skips that tick.
     fn handle_tick(&mut self, elapsed: Duration, cx: &mut RoomContext<Self>) -> impl Future<Output = ()> + Send {
         let _ = elapsed;
         cx.skip_save();
         async {}
     }
 
-    /// Runs when the time of [`RoomContext::set_timer`] is over.
+    /// Called when the timer set by [`RoomContext::set_timer`] fires.
     fn handle_timer(&mut self, cx: &mut RoomContext<Self>) -> impl Future<Output = ()> + Send {
         cx.skip_save();
         async {}
     }
 
-    /// Stores the room, within 30 s; joins and calls wait meanwhile. If it fails or panics, the server logs the error,
-    /// keeps the room in memory, and tries again. Write only if the store has no greater
-    /// [generation](RoomContext::generation). Default: stores nothing.
+    /// Writes the room's state to your database. The default implementation stores nothing.
     ///
-    /// The first retry comes after 0.25 s. The delay then grows to at most 8 s, or at most 1 s while calls get
-    /// `not saved`. If saves fail during a drain, the members get `phx_error`, and cannot join until the drain ends.
+    /// Joins and calls wait while this runs, and it times out after 30 s. Write only if the stored
+    /// [generation](RoomContext::generation) isn't greater than the room's.
+    ///
+    /// If saving fails or panics, the server logs the error, keeps the room in memory, and retries after 0.25 s. The
+    /// delay then grows to at most 8 s, or to at most 1 s while calls are failing with `not saved`. If saves fail
+    /// during a drain, the members receive `phx_error` and can't rejoin until the drain ends.
     fn save(&mut self, cx: &mut RoomContext<Self>) -> impl Future<Output = Result<(), RoomError>> + Send {
         let _ = cx;
         NoSave

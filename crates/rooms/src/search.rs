@@ -26,12 +26,10 @@ use crate::slot::WithdrawGuard;
 const FIRST_DELAY: Duration = Duration::from_millis(5);
 const MAX_DELAY: Duration = Duration::from_millis(500);
 
-/// Calls the room of `topic` from an HTTP route or a job, on whichever node it is. Loads the room if no node has it.
-/// Returns the payload of its `ok` reply, which by default means that the change is saved. If the room returns
-/// `Outcome::NoReply`, the result is `{}` and does not wait for a save.
+/// Calls a topic's room from an HTTP route or a background job, no matter which node the room runs on.
 ///
-/// The call runs at most once. Dropping the future cancels the call, unless the room has begun it or this node has
-/// already sent it to another node. A room that calls itself gets no answer.
+/// The room is loaded if necessary. This function returns the payload of the room's `ok` reply, which by default means
+/// that the change is saved. If the room returns `Outcome::NoReply`, it returns `{}` without waiting for a save.
 ///
 /// ```
 /// # use wingbeat_channels::*;
@@ -44,10 +42,13 @@ const MAX_DELAY: Duration = Duration::from_millis(500);
 /// # }
 /// ```
 ///
+/// The call runs at most once. Dropping the future cancels the call, unless it has already started or was sent to
+/// another node. A room that calls itself never gets a reply.
+///
 /// # Errors
-/// If the room's reply is not `ok`, the refusal has the payload of that reply. The server can also refuse the call
+/// Returns a `Refusal` with the reply's payload if the room's reply isn't `ok`. The server can also reject the call
 /// itself: `docs/guide/room-reference.md` lists its reasons, and says for each whether the call has run. If `topic` has
-/// no room of the type `R`, the refusal's source says so.
+/// no room of type `R`, the error's source says so.
 ///
 /// To choose the status of an HTTP response, use [`Refusal::as_reason`]. [`Refusal::status`] does not distinguish the
 /// reasons.
@@ -59,14 +60,14 @@ pub async fn call<R: Room>(
     into_result(call_from::<R>(CallOrigin::Route, endpoint, topic.into(), call).await?)
 }
 
-/// As [`call`], but only if a node has the room in memory; otherwise it returns `None`. The call does not keep the room
-/// loaded either. Use it to tell a room of a change that its next load would read anyway.
+/// Like [`call`], but returns `None` instead of loading a room that isn't in memory. The call doesn't keep the room in
+/// memory either. Use it to tell a room about a change that its next load would read anyway.
 ///
 /// In a cluster, each call for a room that is not loaded costs two requests to the broker: to acquire the room, and to
 /// release it.
 ///
 /// # Errors
-/// As [`call`].
+/// Returns the same errors as [`call`].
 pub async fn call_if_loaded<R: Room>(
     endpoint: &EndpointHandle,
     topic: impl Into<Topic>,

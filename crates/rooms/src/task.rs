@@ -17,7 +17,7 @@ use crate::room::Room;
 /// The closure of [`RoomHandle::update`], as it waits in the queue.
 pub(crate) type Update<R> = Box<dyn FnOnce(&mut R, &mut RoomContext<R>) + Send>;
 
-/// The handle with which a [task](RoomContext::spawn) reads and changes its room.
+/// A handle that lets a [task](RoomContext::spawn) read and change its room.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -42,8 +42,8 @@ impl<R: Room> RoomHandle<R> {
     /// Runs `update` as a callback of the room, through the same queue as its joins and calls, and returns its value.
     /// It counts as a change, unless it calls [`RoomContext::skip_save`].
     ///
-    /// If the task is cancelled or the room has ended, `update` does not run, and this never returns: the task is
-    /// dropped at this `await`. So do not pass the handle to a task that is not the room's own.
+    /// If the task is canceled or the room has ended, `update` does not run, and this method never returns, because the
+    /// task is dropped at this `await`. For this reason, don't pass the handle to a task that the room didn't spawn.
     pub async fn update<T: Send + 'static>(
         &self,
         update: impl FnOnce(&mut R, &mut RoomContext<R>) -> T + Send + 'static,
@@ -89,7 +89,7 @@ pub struct RoomTask {
 
 impl RoomTask {
     /// Drops the task at its next `await`, unless it has finished. If a callback of the room calls this, no further
-    /// [update](RoomHandle::update) of the task runs, not even one that waits already.
+    /// [update](RoomHandle::update) of the task runs, not even one that is already queued.
     pub fn cancel(&self) {
         self.is_cancelled.store(true, Ordering::Relaxed);
         self.abort.abort();
