@@ -5,29 +5,31 @@ use std::time::Duration;
 use wingbeat_channels::Refusal;
 use wingbeat_channels::token::TokenError;
 
-/// The secret, the key or the address cannot be used. The text says what was expected.
+/// The error for a secret, key or URL that can't be used. Its message says what was expected.
 #[derive(Clone, thiserror::Error)]
 #[error("{0}")]
 pub struct SetupError(pub(crate) String);
 
 wingbeat_base::debug_as_sentence!(SetupError);
 
-/// Why a token was refused. The text names the cause, and is meant for the server.
+/// The reason a token was rejected. Its message names the cause, and is meant for the server's log.
 ///
-/// `?` converts it into a [`Refusal`] that tells the client less: `token is missing`, `token has expired` or `token is
-/// invalid`, with 403. If the error [is temporary](Self::is_temporary), the client gets 503 and a time to try again.
-/// A boxed error becomes an internal error instead, so call `map_err(Refusal::from)` before you box it.
+/// The `?` operator converts it into a [`Refusal`] that tells the client less: status 403 with `token is missing`,
+/// `token has expired` or `token is invalid`. If the error [is temporary](Self::is_temporary), the client receives 503
+/// and a retry delay instead.
+///
+/// A boxed `VerifyError` becomes an internal error, so call `map_err(Refusal::from)` before you box it.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error(transparent)]
 pub struct VerifyError(pub(crate) Cause);
 
 impl VerifyError {
-    /// Whether the token has expired.
+    /// Returns whether the token has expired.
     pub fn is_expired(&self) -> bool {
         matches!(self.0, Cause::Expired(_))
     }
 
-    /// Whether the token may be valid, but its key cannot be fetched at this time.
+    /// Returns whether the token may be valid, but its key cannot be fetched at this time.
     pub fn is_temporary(&self) -> bool {
         matches!(self.0, Cause::Unavailable { .. })
     }

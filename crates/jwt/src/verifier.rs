@@ -22,10 +22,7 @@ use crate::pem;
 use crate::provider::{Jwks, Provider};
 use crate::token::{UnverifiedToken, WithoutKid};
 
-/// Verifies JSON Web Tokens. Create one at the start of the program; clones share its keys.
-///
-/// A token needs a signature of one of the keys, and an `exp`. The algorithms are HS256, RS256 and PS256, each also
-/// with 384 and 512 bits, ES256, ES384 and EdDSA with Ed25519. Logout tokens and refresh tokens are refused.
+/// Verifies JSON Web Tokens.
 ///
 /// ```
 /// # use wingbeat_jwt::*;
@@ -41,6 +38,12 @@ use crate::token::{UnverifiedToken, WithoutKid};
 /// # Ok(())
 /// # }
 /// ```
+///
+/// Create one verifier on startup. Clones share its keys.
+///
+/// A token must be signed with one of the keys and have an `exp` claim. Logout tokens and refresh tokens are rejected.
+/// The supported algorithms are HS256, RS256 and PS256 (each also with 384 and 512 bits), ES256, ES384, and EdDSA with
+/// Ed25519.
 #[derive(Clone)]
 pub struct Verifier {
     /// The secrets and public keys that the application has given.
@@ -56,16 +59,19 @@ pub struct Verifier {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Verified<T> {
-    /// The claims, as the type of the application.
+    /// The token's claims, parsed into your type.
     pub claims: T,
-    /// The time from which the verifier refuses the token: `exp` plus the [leeway](Verifier::with_leeway).
+    /// The time from which the verifier rejects the token: `exp` plus the [leeway](Verifier::with_leeway).
     pub expires_at: SystemTime,
 }
 
 impl Verifier {
-    /// Accepts the tokens that a provider signs with the keys at `jwks`, if their `iss` is `issuer` and their `aud`
-    /// names `audience`. Both are required, because a provider signs the tokens of other applications with the same
-    /// keys. Returns at once: a thread fetches the keys until the last clone is dropped.
+    /// Creates a verifier for tokens that an identity provider signs with the keys at `jwks`.
+    ///
+    /// A token's `iss` must equal `issuer`, and its `aud` must include `audience`. Both checks are required, because a
+    /// provider signs other applications' tokens with the same keys.
+    ///
+    /// This function returns immediately. A background thread keeps fetching the keys until the last clone is dropped.
     ///
     /// ```no_run
     /// # use wingbeat_jwt::*;
@@ -75,7 +81,7 @@ impl Verifier {
     /// ```
     ///
     /// # Errors
-    /// `issuer` or `audience` is empty, or the system cannot start a thread.
+    /// Returns an error if `issuer` or `audience` is empty, or the system cannot start a thread.
     #[cfg(feature = "jwks")]
     pub fn from_jwks(jwks: Jwks, issuer: impl Into<String>, audience: impl Into<String>) -> Result<Self, SetupError> {
         let issuer = issuer.into();
@@ -87,13 +93,13 @@ impl Verifier {
         Ok(Self { provider, ..Self::new(Arc::default()) }.with_issuer(issuer).with_audience(audience))
     }
 
-    /// Accepts tokens whose signature matches a public key in `pem`: RSA, P-256, P-384 or Ed25519.
+    /// Creates a verifier for tokens whose signature matches a public key in `pem`: RSA, P-256, P-384 or Ed25519.
     ///
-    /// `pem` has a section `PUBLIC KEY` or `RSA PUBLIC KEY`, or several while you rotate keys. If it has none, the
-    /// verifier takes the key of the first certificate, without checking the certificate's dates or issuer.
+    /// `pem` should contain a `PUBLIC KEY` or `RSA PUBLIC KEY` section, or several while you rotate keys. If it has
+    /// none, the verifier takes the key of the first certificate, without checking the certificate's dates or issuer.
     ///
-    /// The text may be UTF-8 or UTF-16. Its line ends may be CRLF, missing, or written as `\n`. A single key needs no
-    /// BEGIN and END lines.
+    /// The text may be UTF-8 or UTF-16. Its line endings may be CRLF, missing, or written as `\n`. A single key needs
+    /// no BEGIN and END lines.
     ///
     /// ```no_run
     /// # use wingbeat_jwt::*;
@@ -102,23 +108,24 @@ impl Verifier {
     /// ```
     ///
     /// # Errors
-    /// `pem` has no public key, or one that is damaged or not supported.
+    /// Returns an error if `pem` has no public key, or one that is damaged or not supported.
     pub fn from_pem(pem: impl AsRef<[u8]>) -> Result<Self, SetupError> {
         Ok(Self::new(pem::read(pem.as_ref()).map_err(SetupError)?.into()))
     }
 
-    /// Accepts tokens that are signed with `secret` (HS256, HS384, HS512).
+    /// Creates a verifier for tokens that are signed with `secret` (HS256, HS384, HS512).
     ///
     /// # Errors
-    /// The secret is shorter than 32 bytes (RFC 7518 §3.2), or is PEM: anybody could sign with a public key.
+    /// Returns an error if the secret is shorter than 32 bytes (RFC 7518 §3.2), or is in PEM format, because anyone
+    /// could use a public key to sign tokens.
     pub fn from_secret(secret: impl AsRef<[u8]>) -> Result<Self, SetupError> {
         Self::from_secrets([secret])
     }
 
-    /// Accepts tokens that are signed with one of `secrets`. Use this while you replace a secret.
+    /// Creates a verifier for tokens that are signed with one of `secrets`. Use this while you rotate a secret.
     ///
     /// # Errors
-    /// There is no secret, or [`from_secret`](Self::from_secret) would refuse one of them.
+    /// Returns an error if there is no secret, or [`from_secret`](Self::from_secret) would reject one of them.
     pub fn from_secrets(secrets: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Result<Self, SetupError> {
         let keys = secrets.into_iter().map(|secret| secret_key(secret.as_ref())).collect::<Result<Arc<[_]>, _>>()?;
         if keys.is_empty() {
@@ -137,7 +144,7 @@ impl Verifier {
         }
     }
 
-    /// Also accepts the signatures of the secrets and public keys that `other` was created with. Use it if both an
+    /// Also accepts tokens that match the secrets and public keys that `other` was created with. Use it if both an
     /// identity provider and your backend issue tokens. The key set URL and all other settings of `other` are ignored.
     #[must_use]
     pub fn or_keys_of(mut self, other: &Self) -> Self {
@@ -153,32 +160,32 @@ impl Verifier {
     }
 
     /// Adds an accepted audience. The token's `aud`, a string or a list, must name one of them. Default: only tokens
-    /// without an audience are accepted, because the others are meant for somebody else.
+    /// without an audience are accepted, because any other token is meant for a different application.
     #[must_use]
     pub fn with_audience(mut self, audience: impl Into<String>) -> Self {
         self.expected.audiences.push(audience.into());
         self
     }
 
-    /// Reads the audience from another claim than `aud`, such as `client_id` in the access tokens of Cognito. `aud`
-    /// is then not checked, so the tokens that this client gets for other APIs are accepted, too.
+    /// Reads the audience from a claim other than `aud`, such as `client_id` in Cognito's access tokens. `aud` is then
+    /// not checked, so the tokens that this client gets for other APIs are accepted, too.
     #[must_use]
     pub fn with_audience_claim(mut self, claim: impl Into<String>) -> Self {
         self.expected.audience_claim = Some(claim.into());
         self
     }
 
-    /// Sets how much clocks may differ, rounded up to seconds. A token is valid for this much longer than its `exp`,
-    /// and this much earlier than its `nbf`. Default: 0. For `nbf` it is always at least 60 s, because the provider's
-    /// clock may be ahead.
+    /// Sets the allowed clock skew, rounded up to seconds. A token is valid for this much longer than its `exp`, and
+    /// this much earlier than its `nbf`. Default: 0. For `nbf` it is always at least 60 s, because the provider's clock
+    /// may be ahead.
     #[must_use]
     pub fn with_leeway(mut self, leeway: Duration) -> Self {
         self.expected.set_leeway(leeway);
         self
     }
 
-    /// Whether the verifier has a key. Only one that fetches its keys from a provider can have none. It then refuses
-    /// every token, so its node should not be ready:
+    /// Returns whether the verifier has a key. Only a verifier that fetches its keys from a provider can be without
+    /// one. It then rejects every token, so use this method as a readiness check:
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -196,7 +203,8 @@ impl Verifier {
         !self.keys.is_empty()
     }
 
-    /// Verifies a token, and parses its claims as `T`. Waits only if the token's key must be fetched. Cancel-safe.
+    /// Verifies a token, and parses its claims as `T`. Waits only if the token's key must be fetched. This method is
+    /// cancel-safe.
     ///
     /// ```
     /// # use wingbeat_jwt::*;
@@ -209,8 +217,8 @@ impl Verifier {
     /// ```
     ///
     /// # Errors
-    /// The token is missing or invalid, its claims do not fit `T`, or its key cannot be fetched. The server logs the
-    /// cause, each kind at most once a second.
+    /// Returns an error if the token is missing or invalid, its claims do not fit `T`, or its key cannot be fetched.
+    /// The server logs each kind of cause at most once per second.
     pub async fn verify<T: DeserializeOwned>(
         &self,
         token: impl Into<Option<&str>>,
@@ -310,7 +318,7 @@ pub fn verify_now(verifier: &Verifier, token: &str) -> Result<Verified<Map<Strin
 /// Checks claims whose signature was verified before, and returns the time from which they are rejected.
 ///
 /// # Errors
-/// They are not valid at this time.
+/// Returns an error if they are not valid at this time.
 pub fn expires_at(verifier: &Verifier, claims: &Map<String, Value>) -> Result<SystemTime, Cause> {
     verifier.expected.check(claims, SystemTime::now())
 }

@@ -19,18 +19,23 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The largest key set. A key with its certificate has about 2 KiB.
 const MAX_BODY_BYTES: usize = 512 << 10;
 
-/// The address at which a provider publishes its keys, as a JSON Web Key Set: the `jwks_uri` in its
-/// `/.well-known/openid-configuration`. An object with a certificate for each `kid`, as Firebase has, works too.
+/// The URL at which an identity provider publishes its keys as a JSON Web Key Set (JWKS).
 ///
+/// Use the `jwks_uri` from the provider's `/.well-known/openid-configuration`. Firebase's format, an object with a
+/// certificate for each `kid`, also works.
+///
+/// # When keys are fetched
 /// A [`Verifier`](crate::Verifier) fetches the keys when it is created, and then
-/// [regularly](Self::with_refresh_interval). A token with an unknown `kid` also causes a fetch. Such tokens can cause
-/// three fetches in a row, and after that one every 5 s.
+/// [at regular intervals](Self::with_refresh_interval). A token with an unknown `kid` also triggers a fetch. Such
+/// tokens can trigger three fetches in a row, and after that one every 5 s.
 ///
-/// A fetch is limited to 512 KiB, and to 5 s after its DNS lookup. It follows no redirect. If it fails, the server logs a
-/// warning and keeps its old keys. If it returns a key set, that set replaces the old keys, even if it has no usable key.
+/// Only tokens with an unknown `kid` wait for a fetch, and they all share the same one. If the provider reuses a `kid`
+/// for a new key, tokens signed with that key are invalid until the next fetch.
 ///
-/// Only tokens with an unknown `kid` wait for a fetch, and they share one. If the provider reuses a `kid` for a new
-/// key, the tokens of that key are invalid until the next fetch.
+/// # Limits and failures
+/// A fetch is limited to 512 KiB, times out 5 s after its DNS lookup, and doesn't follow redirects. If it fails, the
+/// server logs a warning and keeps the old keys. A fetched key set always replaces the old keys, even if none of the
+/// new keys are usable.
 #[derive(Clone)]
 pub struct Jwks {
     scheme: &'static str,
@@ -40,10 +45,10 @@ pub struct Jwks {
 }
 
 impl Jwks {
-    /// Takes an `https` URL, or an `http` URL of this machine.
+    /// Creates a key source from an `https` URL, or from an `http` URL on the local machine.
     ///
     /// # Errors
-    /// `url` is neither.
+    /// Returns an error for any other URL.
     pub fn new(url: &str) -> Result<Self, SetupError> {
         let jwks = Self::danger_allow_http(url)?;
         let host = jwks.uri.host();
@@ -56,11 +61,11 @@ impl Jwks {
         Err(SetupError(format!("expected https as the address of the keys, found {}; {why}", jwks.shown())))
     }
 
-    /// As [`new`](Self::new), but takes `http` for any host, such as a provider in the same cluster. **Anyone who can
-    /// change this traffic can log in as any user.**
+    /// Like [`new`](Self::new), but accepts an `http` URL for any host, such as a provider in the same cluster.
+    /// **Anyone who can change this traffic can log in as any user.**
     ///
     /// # Errors
-    /// `url` is no `https` or `http` URL, or has a user or a password.
+    /// Returns an error if `url` isn't an `https` or `http` URL, or contains a username or password.
     pub fn danger_allow_http(url: &str) -> Result<Self, SetupError> {
         let invalid = |why: &dyn fmt::Display| SetupError(format!("the address of the keys is invalid: {why}"));
         let (scheme, rest) = url.trim().split_once("://").unwrap_or_default();
@@ -77,7 +82,8 @@ impl Jwks {
         Ok(Self { scheme, uri, dial: DialOptions::default(), refresh_interval: Duration::from_secs(5 * 60) })
     }
 
-    /// Sets trusted authorities, a client certificate and proxies. Default: the authorities of the system, no proxy.
+    /// Sets the trusted certificate authorities, client certificate and proxies for fetching keys. Default: the
+    /// system's certificate authorities, and no proxy.
     ///
     /// ```
     /// use wingbeat_jwt::{DialOptions, Jwks, TlsOptions};
@@ -93,7 +99,9 @@ impl Jwks {
         Self { dial, ..self }
     }
 
-    /// Sets the time between fetches, after which a withdrawn key stops working. Default: 5 min; at least 1 s.
+    /// Sets how often to fetch the keys. Default: 5 min. The minimum is 1 s.
+    ///
+    /// A key that the provider withdraws stops working at the next fetch.
     #[must_use]
     pub fn with_refresh_interval(self, refresh_interval: Duration) -> Self {
         Self { refresh_interval: refresh_interval.max(Duration::from_secs(1)), ..self }
