@@ -26,13 +26,13 @@ impl Claims {
         self.text("role").unwrap_or_default()
     }
 
-    /// Returns the subject, usually a user's id. `None` for keys that belong to no user.
+    /// Returns the subject, usually a user's ID. Returns `None` for keys that belong to no user.
     pub fn sub(&self) -> Option<&str> {
         self.text("sub")
     }
 
-    /// Returns when the token expires, in seconds of Unix time. `None` for API keys that are not tokens: they do not
-    /// expire.
+    /// Returns when the token expires, in seconds of Unix time. Returns `None` for API keys that are not tokens: they
+    /// do not expire.
     pub fn exp(&self) -> Option<i64> {
         hooks::seconds(self.get("exp")?)
     }
@@ -45,7 +45,7 @@ impl Claims {
     /// Parses all claims as `T`.
     ///
     /// # Errors
-    /// The claims do not fit `T`.
+    /// Returns an error if the claims do not fit `T`.
     pub fn parse<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
         T::deserialize(Value::Object((*self.0).clone()))
     }

@@ -94,13 +94,13 @@ impl Supabase {
         Self { dialect, path: "/realtime/v1".into(), check_origin: CheckOrigin::Any, histories: Vec::new() }
     }
 
-    /// Returns a handle with which the application replaces the keys while the server runs.
+    /// Returns a handle for replacing the keys while the server is running.
     pub fn keys(&self) -> SharedKeys {
         self.dialect.keys.clone()
     }
 
     /// Sets the policy, which decides who may connect and what each client may do in private channels. Default:
-    /// everybody may connect, and all joins of private channels are refused.
+    /// everybody may connect, and all joins of private channels are rejected.
     #[must_use]
     pub fn with_policy(mut self, policy: impl Policy) -> Self {
         self.dialect.policy = Box::new(policy);
@@ -114,7 +114,7 @@ impl Supabase {
         self
     }
 
-    /// Sets whether to refuse public channels and public messages through HTTP. Default: false.
+    /// Sets whether to reject public channels and public broadcasts over HTTP. Default: `false`.
     #[must_use]
     pub fn with_private_only(mut self, is_private_only: bool) -> Self {
         self.dialect.is_private_only = is_private_only;
@@ -135,8 +135,15 @@ impl Supabase {
     /// let supabase = Supabase::new(Keys::new()).with_replay("chat:*", History::new());
     /// ```
     ///
-    /// The server keeps all broadcasts of these channels, with `persist` or without. A client that asks for a replay
-    /// costs the server more than others, because its channel handles each broadcast separately.
+    /// The server stores every broadcast in these channels, even if the sender didn't set `persist`. A client that asks
+    /// for a replay costs the server more than others, because its channel handles each broadcast separately.
+    ///
+    /// A client sends the same `since` value after every reconnect, so the server replays the same messages each time.
+    /// New messages follow the replayed ones, with no duplicates.
+    ///
+    /// In these channels, the server acknowledges a broadcast only after the broker has stored it. If a client
+    /// broadcasts without `ack`, the server still waits up to 45 s for the broker, but doesn't tell the sender whether
+    /// the message was delivered.
     #[must_use]
     pub fn with_replay(mut self, pattern: &str, history: History) -> Self {
         let pattern = private_topic(pattern).to_string();
@@ -156,15 +163,15 @@ impl Supabase {
         self
     }
 
-    /// Sets which web pages may connect. Default: any. Unlike a cookie, a browser never adds an API key by itself, so
-    /// other pages cannot act for a user.
+    /// Sets which web pages may connect. Default: any. A browser never sends an API key automatically, as it does a
+    /// cookie, so other pages can't act on a user's behalf.
     #[must_use]
     pub fn with_check_origin(mut self, check_origin: CheckOrigin) -> Self {
         self.check_origin = check_origin;
         self
     }
 
-    /// Mounts the server in `endpoint`: WebSockets at `PATH/websocket` and `PATH/socket/websocket`, broadcasts through
+    /// Mounts the server in `endpoint`: WebSockets at `PATH/websocket` and `PATH/socket/websocket`, and broadcasts over
     /// HTTP at `PATH/api/broadcast` and `PATH/api/broadcast/TOPIC/events/EVENT`.
     ///
     /// Mount only one per endpoint. Two would share their topics, so their clients would receive each other's

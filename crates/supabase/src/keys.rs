@@ -18,7 +18,7 @@ use crate::claims::Claims;
 /// The shortest allowed secret, in bytes: as long as the hash of HS256 (RFC 7518 §3.2).
 pub const MIN_SECRET_BYTES: usize = hooks::MIN_SECRET_BYTES;
 
-/// The secret, public keys and API keys that verify clients.
+/// The secret, public keys and API keys that the server uses to authenticate clients.
 #[derive(Clone)]
 pub struct Keys {
     secret: Option<Key>,
@@ -33,7 +33,7 @@ pub struct Keys {
 }
 
 impl Keys {
-    /// Creates an empty set of keys, which refuses every client.
+    /// Creates an empty set of keys, which rejects every client.
     pub fn new() -> Self {
         Self {
             secret: None,
@@ -47,7 +47,7 @@ impl Keys {
     /// Accepts tokens that are signed with this secret (HS256, HS384, HS512).
     ///
     /// # Errors
-    /// The secret is shorter than [`MIN_SECRET_BYTES`].
+    /// Returns an error if the secret is shorter than [`MIN_SECRET_BYTES`].
     pub fn with_secret(self, secret: impl AsRef<[u8]>) -> Result<Self, KeyError> {
         let secret = secret.as_ref();
         if secret.len() < MIN_SECRET_BYTES {
@@ -63,7 +63,8 @@ impl Keys {
     /// may also be a list of keys, as the Supabase CLI writes it, or a single key.
     ///
     /// # Errors
-    /// `jwks` is not a key set, or none of its keys can be used. The error gives the reason for the first key.
+    /// Returns an error if `jwks` is not a key set, or none of its keys can be used. The error gives the reason for the
+    /// first key.
     pub fn with_jwks(mut self, jwks: &str) -> Result<Self, KeyError> {
         let keys = Vec::from_iter(hooks::read_jwks(jwks).map_err(KeyError::from_jwk)?);
         if keys.is_empty() {
@@ -101,8 +102,8 @@ impl Keys {
         self
     }
 
-    /// Sets how much clocks may differ, rounded down to seconds. A token is valid for this much longer than its `exp`,
-    /// and this much earlier than its `nbf`. Default: 0 for `exp`. For `nbf` it is always at least 60 s, because the
+    /// Sets the allowed clock skew, rounded down to seconds. A token is valid for this much longer than its `exp`, and
+    /// this much earlier than its `nbf`. Default: 0 for `exp`. For `nbf` it is always at least 60 s, because the
     /// issuer's clock may be ahead.
     #[must_use]
     pub fn with_leeway(self, leeway: Duration) -> Self {
@@ -119,7 +120,8 @@ impl Keys {
     /// Verifies a token or an API key and returns its claims.
     ///
     /// # Errors
-    /// The token is malformed, expired or signed with an unknown key, or required claims are missing.
+    /// Returns an error if the token is malformed, expired or signed with an unknown key, or required claims are
+    /// missing.
     pub fn verify(&self, token: &str) -> Result<Claims, TokenError> {
         let is_same = |key: &str| bool::from(key.as_bytes().ct_eq(token.as_bytes()));
         if let Some((_, claims)) = self.api_keys.iter().find(|(key, _)| is_same(key)) {
@@ -172,7 +174,7 @@ impl std::fmt::Debug for Keys {
 /// and an `exp`.
 ///
 /// # Errors
-/// The secret is shorter than [`MIN_SECRET_BYTES`], or the claims cannot be serialized.
+/// Returns an error if the secret is shorter than [`MIN_SECRET_BYTES`], or the claims cannot be serialized.
 pub fn sign(secret: impl AsRef<[u8]>, claims: &impl Serialize) -> Result<String, KeyError> {
     let secret = secret.as_ref();
     Keys::new().with_secret(secret)?;
@@ -188,7 +190,7 @@ pub fn sign(secret: impl AsRef<[u8]>, claims: &impl Serialize) -> Result<String,
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum KeyError {
-    /// The secret is too short. Holds its length in bytes.
+    /// The secret is too short. The value is its length in bytes.
     #[error("the secret is {0} bytes long, at least {MIN_SECRET_BYTES} are needed")]
     Short(usize),
     /// The text is not JSON, or not a JSON Web Key Set.
@@ -200,7 +202,7 @@ pub enum KeyError {
     /// The claims cannot be serialized to JSON.
     #[error("the claims cannot be signed: {0}")]
     Claims(jsonwebtoken::errors::Error),
-    /// The type, algorithm or use of the key is not supported. Holds its `kid`.
+    /// The type, algorithm or use of the key is not supported. The string is its `kid`.
     #[error("the key {:?} cannot be used: {}", .0, hooks::why_unusable(.1))]
     Unusable(String, jsonwebtoken::errors::Error),
 }
@@ -217,7 +219,7 @@ impl KeyError {
 
 wingbeat_base::debug_as_sentence!(KeyError);
 
-/// Why a token was refused. The texts are those of Supabase Realtime, which clients know.
+/// Why a token was rejected. The messages match those of Supabase Realtime, so clients recognize them.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TokenError {
@@ -227,13 +229,13 @@ pub enum TokenError {
     /// No key verifies the signature.
     #[error("Failed to validate JWT signature")]
     Signature,
-    /// There is no key for the token. Holds the token's `kid`, if it has one.
+    /// There is no key for the token. This variant contains the token's `kid`, if it has one.
     #[error("Failed to generate JWT signer{}, check your JWT secret or JWKS configuration", of_key(.0))]
     NoKey(Option<String>),
     /// The token has no `role` or no `exp`.
     #[error("Fields `role` and `exp` are required in JWT")]
     MissingClaims,
-    /// The token has expired. Holds how many seconds ago.
+    /// The token has expired. The value is the number of seconds since it expired.
     #[error("Token has expired {0} seconds ago")]
     Expired(i64),
     /// The token's `nbf` is further in the future than [`Keys::with_leeway`] allows.

@@ -9,13 +9,14 @@
 //! - **Private channels**: your application's [`Policy`] grants access. Without a policy, all attempts to join a
 //!   private channel are rejected.
 //! - **Replay**: recent broadcasts in private channels, served from memory. See [`Supabase::with_replay`].
-//! - **`postgres_changes`**: not supported, because there is no database. The server reports this to the client.
+//! - **`postgres_changes`**: not supported, because there is no database. The server reports this to the client in a
+//!   `system` message and logs a warning. The join itself succeeds unless the client sets
+//!   `postgres_changes_options.wait`.
 //!
 //! Mount [`Supabase`] on an [`Endpoint`](wingbeat_channels::Endpoint), alongside any other sockets. For the full list
 //! of supported features, see `docs/guide/supabase.md` in the repository.
 //!
 //! # Internals
-//!
 //! [`Supabase::mount`] mounts [`RealtimeSocket`], whose channels are `RealtimeChannel`s, and `BroadcastMount` for
 //! HTTP. The `SupabaseV1` and `SupabaseV2` serializers translate messages for both.
 

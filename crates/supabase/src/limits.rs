@@ -11,16 +11,17 @@ const MAX_STALL: Duration = Duration::from_secs(60);
 /// How often, at most, a full table of rate-limit buckets is searched for buckets that it can drop.
 pub(crate) const SWEEP_EVERY: Duration = Duration::from_millis(100);
 
-/// The limits on clients. The defaults suit a public server.
+/// Limits on Supabase clients. The defaults are suitable for a public server.
 ///
-/// Names are Supabase's where the limit exists there. Supabase counts some of them per project; here they count per
-/// client, so that one client cannot use up the limit of all.
+/// Where Supabase has the same limit, it has the same name. Supabase applies some limits per project, but Wingbeat
+/// applies them per client, so that one client can't use up everyone's allowance.
 ///
-/// A client may use the whole allowance of a second or window at once. The allowance then refills evenly.
+/// A client can use its whole allowance for a second or window in one burst. The allowance then refills at a steady
+/// rate.
 ///
-/// For broadcasts and presence events, a client also keeps its unused allowance of the last 60 s. So messages that
-/// arrive together after a network stall do not end a channel. The average since the client connected still stays
-/// within the limit.
+/// For broadcasts and presence events, a client also keeps any unused allowance from the last 60 s. This way, messages
+/// that arrive together after a network stall don't close the channel. The average rate since the client connected
+/// still stays within the limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Limits {
@@ -70,15 +71,15 @@ impl Limits {
         Self::default()
     }
 
-    /// Sets how many clients may be connected at once. Default: 10,000. Further clients get status 429 and `Too many
-    /// connected users`.
+    /// Sets how many clients may be connected at the same time. Default: 10,000. Further clients get status 429 and
+    /// `Too many connected users`.
     #[must_use]
     pub fn with_max_concurrent_users(self, max_concurrent_users: usize) -> Self {
         Self { max_concurrent_users, ..self }
     }
 
-    /// Sets how many channels one client may join at once. Default: 100. The server rejects further joins with `too
-    /// many channels joined`.
+    /// Sets how many channels one client may join at the same time. Default: 100. The server rejects further joins with
+    /// `too many channels joined`.
     #[must_use]
     pub fn with_max_channels_per_client(self, max_channels_per_client: usize) -> Self {
         Self { max_channels_per_client, ..self }
@@ -139,14 +140,14 @@ impl Limits {
         Self { max_presence_bytes, max_presence_key_bytes, ..self }
     }
 
-    /// Sets how many messages all clients together may send through HTTP per second, and how many one request may have.
+    /// Sets how many messages all clients together may send over HTTP per second, and how many one request may have.
     /// Defaults: 1,000 and 100. The server returns 429 above the first limit, and 422 above the second.
     #[must_use]
     pub fn with_http_messages(self, per_second: u32, per_request: usize) -> Self {
         Self { max_http_messages_per_second: per_second, max_http_messages_per_request: per_request, ..self }
     }
 
-    /// Sets how many messages one client may send through HTTP per second, including rejected ones. Default: 500. Above
+    /// Sets how many messages one client may send over HTTP per second, including rejected ones. Default: 500. Above
     /// the limit, the server returns 429. It identifies a client by the `sub` of its token, or else by its address.
     #[must_use]
     pub fn with_max_http_messages_per_client_per_second(self, per_second: u32) -> Self {

@@ -22,7 +22,7 @@ pub struct Grants {
 }
 
 impl Grants {
-    /// No access: the join is refused.
+    /// No access: the join is rejected.
     pub const NONE: Self =
         Self { broadcast_read: false, broadcast_write: false, presence_read: false, presence_write: false };
     /// Receive broadcasts and presence events, but send neither.
@@ -37,7 +37,7 @@ impl Grants {
         Self { broadcast_read: read, broadcast_write: write, ..self }
     }
 
-    /// Sets whether the client may receive presence events, and appear in the presence.
+    /// Sets whether the client may receive presence events, and appear in the presence list.
     #[must_use]
     pub const fn with_presence(self, read: bool, write: bool) -> Self {
         Self { presence_read: read, presence_write: write, ..self }
@@ -56,13 +56,19 @@ impl Grants {
 /// Decides who may connect and what each client may do in a private channel. It replaces Supabase's row-level security
 /// on `realtime.messages`.
 ///
-/// Without a policy, every client with a valid token or key may connect, and all joins of private channels are refused.
+/// Without a policy, every client with a valid token or key may connect, and all joins of private channels are
+/// rejected.
 ///
 /// A client that may not send to a private channel gets an error for each message. When a client renews its token,
-/// changes to its right to send take effect at once. If the client loses a right to read, the channel ends. If it gains
-/// a right to read, it must join again to use that right.
+/// changes to its write permissions take effect immediately. If the client loses a read permission, the server closes
+/// the channel. If it gains one, it must rejoin to use it.
+///
+/// When a user signs out, `supabase-js` replaces their token with your project's API key, and the server calls the
+/// policy again. If that key is a publishable key, which doesn't identify a user, the policy receives the claims from
+/// the client's initial connection instead.
 pub trait Policy: Send + Sync + 'static {
-    /// Decides whether a client with a valid token may connect. Also called for each HTTP request. Default: yes.
+    /// Decides whether a client with a valid token may connect. Also called for each HTTP request. By default, every
+    /// such client may connect.
     fn connect(&self, claims: &Claims) -> impl Future<Output = Result<(), Denied>> + Send {
         let _ = claims;
         ready(Ok(()))
@@ -73,7 +79,8 @@ pub trait Policy: Send + Sync + 'static {
     fn authorize(&self, claims: &Claims, name: &str) -> impl Future<Output = Grants> + Send;
 }
 
-/// Creates a policy from a function that does not wait, such as one without database queries.
+/// Creates a policy from a synchronous function. If your policy needs to query a database, implement [`Policy`]
+/// instead.
 ///
 /// ```
 /// use wingbeat_supabase::{Grants, policy_fn};
@@ -112,22 +119,22 @@ pub struct Denied {
 }
 
 impl Denied {
-    /// Answers 401: the client is unknown.
+    /// Returns status 401, which means that the client is unknown.
     pub fn unauthorized(error: impl Into<String>) -> Self {
         Self { status: StatusCode::UNAUTHORIZED, error: error.into() }
     }
 
-    /// Answers 403: the client is known but not allowed.
+    /// Returns status 403, which means that the client is known but not allowed.
     pub fn forbidden(error: impl Into<String>) -> Self {
         Self { status: StatusCode::FORBIDDEN, error: error.into() }
     }
 
-    /// Answers 404: the project does not exist.
+    /// Returns status 404, which means that the project does not exist.
     pub fn not_found(error: impl Into<String>) -> Self {
         Self { status: StatusCode::NOT_FOUND, error: error.into() }
     }
 
-    /// Answers 429: the client may try again later.
+    /// Returns status 429, which means that the client may try again later.
     pub fn too_many(error: impl Into<String>) -> Self {
         Self { status: StatusCode::TOO_MANY_REQUESTS, error: error.into() }
     }

@@ -6,7 +6,7 @@ use parking_lot::RwLock;
 
 use crate::keys::Keys;
 
-/// The keys of a server, from [`Supabase::keys`](crate::Supabase::keys). All clones share them.
+/// A handle to a running server's keys, returned by [`Supabase::keys`](crate::Supabase::keys). All clones share them.
 #[derive(Clone, Debug)]
 pub struct SharedKeys(Arc<RwLock<Arc<Keys>>>);
 
@@ -16,7 +16,7 @@ impl SharedKeys {
     }
 
     /// Replaces all keys, for every token and API key that the server verifies from now on. Connections and channels
-    /// that an old key has verified continue until their token expires.
+    /// that were verified with an old key stay open until their token expires.
     pub fn replace(&self, keys: Keys) {
         *self.0.write() = Arc::new(keys);
     }

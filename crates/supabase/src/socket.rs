@@ -19,12 +19,14 @@ use crate::limits::SWEEP_EVERY;
 use crate::policy::Denied;
 use crate::topic::{REALTIME, topic, unscope};
 
-/// One client of Supabase Realtime. `A` is the type of the application's state, which this socket does not use.
+/// The socket of one Supabase Realtime client. `A` is the type of your application's state, which this socket doesn't
+/// use.
 ///
-/// Its [`id`](Socket::id) is `user_socket:` and the `sub` of the token that it connected with. It has no id if it
-/// connected with an API key or with a token without `sub`. Tokens that channels send later do not change the id, so
-/// clients of `supabase-js` usually have none: they connect with an anonymous key and send the user's token with each
-/// join.
+/// Its [`id`](Socket::id) is `user_socket:SUB`, where `SUB` is the `sub` claim of the token that the client connected
+/// with. The socket has no ID if the client connected with an API key or with a token that has no `sub`.
+///
+/// Tokens that channels send later don't change the ID. As a result, `supabase-js` clients usually have none, because
+/// they connect with the `anon` key and send the user's token with each join.
 pub struct RealtimeSocket<A> {
     pub(crate) dialect: Arc<RealtimeState>,
     /// The claims of the key or token that the client connected with. They also apply to channels without a token of

@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde::de::IgnoredAny;
 use wingbeat_phoenix::{Payload, PayloadError};
 
-/// The channel's event for all broadcasts; each payload names the application's own event.
+/// The channel event that carries every broadcast. Your application's own event name is inside the payload.
 pub const BROADCAST: &str = "broadcast";
 
 /// The length in bytes of the head of a binary broadcast: the length of the event, that of the metadata, and the
@@ -27,7 +27,7 @@ const JSON: u8 = 1;
 /// [`public_topic`](crate::public_topic) or a [`private_topic`](crate::private_topic). All clients can read it.
 ///
 /// # Errors
-/// `payload` cannot be serialized.
+/// Returns an error if `payload` cannot be serialized.
 pub fn json_broadcast(event: &str, payload: &(impl Serialize + ?Sized)) -> Result<Payload, PayloadError> {
     Payload::json(&TextBroadcast { event, payload, r#type: BROADCAST })
 }
@@ -40,11 +40,11 @@ struct TextBroadcast<'a, T: ?Sized> {
     r#type: &'static str,
 }
 
-/// The same as [`json_broadcast`], with bytes. Clients of version 2 receive an `ArrayBuffer`. Clients of version 1
-/// cannot receive bytes; they receive a `system` message that says so.
+/// Like [`json_broadcast`], but with a binary payload. Clients on protocol version 2 receive an `ArrayBuffer`. Clients
+/// on version 1 can't receive bytes, and get a `system` message that says so instead.
 ///
 /// # Errors
-/// The event is longer than 255 bytes.
+/// Returns an error if the event is longer than 255 bytes.
 pub fn binary_broadcast(event: &str, payload: &[u8]) -> Result<Payload, EventTooLong> {
     envelope(event, "", BINARY, payload)
 }
@@ -64,7 +64,8 @@ fn envelope(event: &str, metadata: &str, encoding: u8, payload: &[u8]) -> Result
     Ok(Payload::Binary(Bytes::from(bytes)))
 }
 
-/// The event is too long: binary frames have one byte for its length. Holds the length in bytes.
+/// The error for an event name that is too long for a binary frame, which stores the length in one byte. The value is
+/// the name's length in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the event is {0} bytes long, at most 255 are allowed")]
 pub struct EventTooLong(pub usize);
