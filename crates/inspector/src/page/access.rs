@@ -15,18 +15,18 @@ use super::PATH;
 /// The page reads the fragment as a query, in which characters such as `+` and `&` have a meaning.
 const NOT_IN_FRAGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
-/// Who may use the inspector. Pages of other origins never can.
+/// Controls who can use the inspector. Cross-origin pages never have access.
 #[derive(Clone, Default)]
 pub enum Access {
-    /// As [`LocalToken`](Self::LocalToken), with a random token. When the server starts, the inspector prints its URL
-    /// with this token on standard error.
+    /// Like [`LocalToken`](Self::LocalToken), but with a random token. When the server starts, the inspector prints its
+    /// URL with this token on standard error.
     #[default]
     Loopback,
-    /// Browsers on this machine that know this token. The connection must come from a loopback address and request
-    /// `localhost` or a loopback address. Requests with headers of a proxy are rejected.
+    /// Admits browsers on this machine that know this token. The connection must come from a loopback address and
+    /// request `localhost` or a loopback address. Requests with proxy headers are rejected.
     LocalToken(String),
-    /// Everyone who knows this token, from any address. Write it after the `#` of the page's URL, because browsers do
-    /// not send that part: `/inspector#token=..`.
+    /// Admits anyone who knows this token, from any address. Put the token after the `#` of the page's URL, because
+    /// browsers do not send that part: `/inspector#token=..`.
     Token(String),
 }
 

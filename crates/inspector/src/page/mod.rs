@@ -74,10 +74,10 @@ struct PageContext {
 }
 
 impl Inspector {
-    /// Shows all connections of the endpoint in which it is mounted, except those of the page itself. The page can
-    /// also send messages to clients, kick them and disconnect them.
+    /// Creates an inspector that shows every connection to the endpoint it is mounted in, except for the inspector
+    /// page's own. The page can also send messages to clients, kick them and disconnect them.
     ///
-    /// The inspector masks secrets by the rules of [`RecorderOptions::with_redaction`], and by the endpoint's own
+    /// The inspector masks secrets according to [`RecorderOptions::with_redaction`], and to the endpoint's own
     /// [`Redaction`](wingbeat_transport::observer::Redaction). With `with_redaction(None)`, it masks no payloads.
     #[must_use]
     pub fn of_server(options: RecorderOptions) -> Self {

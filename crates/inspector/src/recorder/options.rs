@@ -2,8 +2,9 @@
 
 use wingbeat_transport::observer::Redaction;
 
-/// The limits of an inspector's recording, and the secrets that it masks. At a limit, the inspector removes the oldest
-/// frames and counts them.
+/// Options for how much traffic the inspector records and which secrets it masks.
+///
+/// When the inspector reaches a limit, it drops the oldest frames and counts them.
 #[derive(Clone, Debug)]
 pub struct RecorderOptions {
     pub(crate) max_bytes: usize,
@@ -17,17 +18,17 @@ pub struct RecorderOptions {
 }
 
 impl RecorderOptions {
-    /// Sets the memory for all frames and handshakes together, in bytes. Default: 64 MiB.
+    /// Sets the total memory limit for all frames and handshakes, in bytes. Default: 64 MiB.
     ///
     /// Handshakes may take half of it, or 1 MiB if that is more. Above that, the inspector acts as it does at the
-    /// [connection limit](Self::with_max_connections). An open connection needs additional memory for an unfinished
-    /// message, and for context takeover.
+    /// [connection limit](Self::with_max_connections). Each open connection needs additional memory for any unfinished
+    /// message and for compression context takeover.
     #[must_use]
     pub fn with_max_bytes(self, max_bytes: usize) -> Self {
         Self { max_bytes, ..self }
     }
 
-    /// Sets the memory for the frames of one connection, in bytes. Default: 8 MiB.
+    /// Sets the memory limit for the frames of one connection, in bytes. Default: 8 MiB.
     #[must_use]
     pub fn with_max_connection_bytes(self, max_connection_bytes: usize) -> Self {
         Self { max_connection_bytes, ..self }
@@ -65,8 +66,9 @@ impl RecorderOptions {
         Self { sample, ..self }
     }
 
-    /// Sets which secrets to mask in handshakes and payloads; `None` shows everything. Default: the usual names, such
-    /// as `token` and `password`. [`Inspector::of_server`](crate::Inspector::of_server) adds those of the application.
+    /// Sets which secrets to mask in handshakes and payloads. Default: common names such as `token` and `password`.
+    /// [`Inspector::of_server`](crate::Inspector::of_server) adds your application's own names. Pass `None` to show
+    /// everything.
     #[must_use]
     pub fn with_redaction(self, redaction: Option<Redaction>) -> Self {
         Self { redaction, ..self }
