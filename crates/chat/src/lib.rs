@@ -32,7 +32,7 @@ const HISTORY: History = History::new().with_max_messages(500).with_max_age(Dura
 /// How long a logout is remembered: the lifetime of a token.
 const REVOKE_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The endpoint of the chat: its socket at `/socket`, with presence and a history for each topic.
+/// Returns the endpoint of the chat: its socket at `/socket`, with presence and a history for each topic.
 #[must_use]
 pub fn endpoint(config: Config) -> Endpoint {
     Endpoint::new(config)

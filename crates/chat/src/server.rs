@@ -13,7 +13,7 @@ use crate::{api, login, page, typing};
 /// together fit into the 5 s that Windows gives a process after its console is closed.
 const SHUTDOWN: Duration = Duration::from_secs(3);
 
-/// A chat that accepts clients.
+/// A running chat server.
 #[derive(Debug)]
 pub struct Server {
     running: Running,
@@ -25,14 +25,14 @@ impl Server {
     /// also serves the HTTP API at `/api`. Call it in a tokio runtime.
     ///
     /// # Errors
-    /// The secret or a key is invalid, or the server cannot listen.
+    /// Returns an error if the secret or a key is invalid, or the server cannot listen.
     pub fn start_from_env(endpoint: Endpoint) -> Result<Self, Error> {
         let signals = catch_signals()?;
         let running = start_chat(endpoint, api::from_env())?;
         Ok(Self { running, signals })
     }
 
-    /// The listeners and connections of the server.
+    /// Returns the listeners and connections of the server.
     #[must_use]
     pub fn running(&self) -> &Running {
         &self.running
