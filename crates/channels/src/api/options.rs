@@ -7,8 +7,10 @@ use super::keys::ApiKeys;
 /// The environment variable with the keys.
 pub(crate) const KEY_VARIABLE: &str = "WINGBEAT_API_KEY";
 
-/// The options of the [HTTP API](crate::Endpoint::with_api). Its rate limit is
-/// [`RateLimits::with_api_calls`](crate::RateLimits::with_api_calls).
+/// Options for the [HTTP API](crate::Endpoint::with_api).
+///
+/// To set the API's rate limit, use [`RateLimits::with_api_calls`](crate::RateLimits::with_api_calls). Optional routes,
+/// such as `/online` and `/user`, are disabled by default, so your application can use those paths itself.
 #[derive(Clone)]
 pub struct ApiOptions {
     /// An error says why the environment has no usable key. The endpoint's start reports it.
@@ -24,7 +26,7 @@ pub struct ApiOptions {
 }
 
 impl ApiOptions {
-    /// The default options: no key, the path `/api`, and bodies of up to 512 KiB.
+    /// Creates the default options: no key, the path `/api`, and request bodies of up to 512 KiB.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -49,9 +51,11 @@ impl ApiOptions {
         ApiKeys::new(&self.keys).map(|_| self.keys.len())
     }
 
-    /// Adds a key: at least 16 visible ASCII characters, such as the output of `openssl rand -hex 32`. To replace a
-    /// key, accept both until all callers use the new one. White space around the key is ignored, and so is an empty
-    /// key.
+    /// Adds an API key. A key must have at least 16 visible ASCII characters, and you can generate one with
+    /// `openssl rand -hex 32`.
+    ///
+    /// To rotate a key, add both the old and the new one until all callers have switched. Whitespace around a key is
+    /// ignored, and so is an empty key.
     #[must_use]
     pub fn with_key(mut self, key: impl AsRef<str>) -> Self {
         let key = key.as_ref().trim();
@@ -61,59 +65,69 @@ impl ApiOptions {
         self
     }
 
-    /// Sets the path before `/broadcast` and the other routes. Default: `/api`. The first slash is optional.
+    /// Sets the path prefix for `/broadcast` and the other routes. Default: `/api`. The leading slash is optional.
     #[must_use]
     pub fn with_path(self, path: &str) -> Self {
         let path = format!("/{}", path.strip_prefix('/').unwrap_or(path));
         Self { path: path.trim_end_matches('/').into(), ..self }
     }
 
-    /// Sets the size of the largest request body. Default: 512 KiB, half of a client's output queue. The server answers
-    /// a larger request with 413.
+    /// Sets the maximum size of a request body, in bytes. Default: 512 KiB, which is half the size of a client's output
+    /// queue.
+    ///
+    /// The API returns 413 for a larger request.
     #[must_use]
     pub fn with_max_body_bytes(self, max_body_bytes: usize) -> Self {
         Self { max_body_bytes, ..self }
     }
 
-    /// Adds the route `/revoke`, which disconnects an id, and revokes its earlier tokens for good. Your `connect` must
-    /// call [`check_revocation`](crate::EndpointHandle::check_revocation). Default: no such route.
+    /// Enables the `/revoke` route, which disconnects a user and permanently revokes the tokens issued to them so far.
+    /// The route is disabled by default.
     ///
-    /// After the time `lasting`, only a summary of the revocation remains, which can also make other tokens of that age
-    /// count as expired. So choose the lifetime of your tokens.
+    /// To reject the revoked tokens, your `connect` callback must call
+    /// [`check_revocation`](crate::EndpointHandle::check_revocation).
     ///
-    /// Revocations travel between nodes as a [history](crate::Endpoint::with_history). So a broker must have a shared
-    /// log, and a server without a broker needs `Endpoint::with_state_file` to keep them across a restart. A node
-    /// without an API key keeps them, too. When they take 24 MiB, the route answers 503.
+    /// Set `lasting` to the lifetime of your tokens. After that time, the server keeps only a summary of the
+    /// revocation, which can cause other tokens of the same age to be treated as expired.
     ///
-    /// A call with a `topic` gets 400, because only the channels of the standalone server check such revocations.
+    /// # Storage
+    /// Nodes share revocations the same way they share a [history](crate::Endpoint::with_history), so your broker must
+    /// support a shared log. Without a broker, call `Endpoint::with_state_file` to keep revocations across a restart. A
+    /// node stores revocations even if it has no API key.
+    ///
+    /// # Limits
+    /// The route returns 503 once the stored revocations reach 24 MiB. It returns 400 for a request with a `topic`,
+    /// because only the standalone server's channels check revocations for a single topic.
     #[must_use]
     pub fn with_revocations(self, lasting: Duration) -> Self {
         Self { revocations: Some(lasting), ..self }
     }
 
-    /// Adds the route `/online`, which lists the users who are online on all nodes. It answers 404 unless the endpoint
-    /// has [online reports](crate::Endpoint::with_online). Default: no such route, so an application can have its own.
+    /// Enables the `/online` route, which lists the users who are online across all nodes. The route is disabled by
+    /// default.
+    ///
+    /// It returns 404 unless the endpoint has [online reports](crate::Endpoint::with_online).
     #[must_use]
     pub fn with_online_list(self) -> Self {
         Self { has_online_list: true, ..self }
     }
 
-    /// Adds the route `/topic`, which counts the members of a topic on all nodes, and describes its history. Default: no
-    /// such route, so an application can have its own.
+    /// Enables the `/topic` route, which counts a topic's members across all nodes and describes its history. The route
+    /// is disabled by default.
     #[must_use]
     pub fn with_topic_info(self) -> Self {
         Self { has_topic_info: true, ..self }
     }
 
-    /// Adds the route `/answers`, from which backends learn the state of streamed AI answers, such as a Stop. Default:
-    /// no such route, so an application can have its own.
+    /// Enables the `/answers` route, which tells a backend the state of its streamed AI answers, such as whether a user
+    /// has stopped one. The route is disabled by default.
     #[must_use]
     pub fn with_answers(self) -> Self {
         Self { has_answers: true, ..self }
     }
 
-    /// Adds the route `/user`, which lists the connections of one [`Socket::id`](crate::Socket::id) on all nodes, with
-    /// their topics. Default: no such route, so an application can have its own.
+    /// Enables the `/user` route, which lists the connections with a given [`Socket::id`](crate::Socket::id) across all
+    /// nodes, along with their topics. The route is disabled by default.
     #[must_use]
     pub fn with_user_info(self) -> Self {
         Self { has_user_info: true, ..self }

@@ -22,7 +22,7 @@ const NOT_STORED: &str = concat!(
     r#"the server cannot write its state file"}"#
 );
 
-/// Why [`EndpointHandle::revoke`] has failed. The revocation may be in effect nevertheless.
+/// The error returned by [`EndpointHandle::revoke`]. The revocation may have taken effect despite the error.
 #[derive(thiserror::Error)]
 #[error("{0}")]
 pub struct RevokeError(String);
@@ -30,11 +30,7 @@ pub struct RevokeError(String);
 wingbeat_base::debug_as_sentence!(RevokeError);
 
 impl EndpointHandle {
-    /// Revokes all earlier tokens of the user `id`, and closes the user's connections on all nodes, as the HTTP API's
-    /// `/revoke` does. Your `connect` must call [`check_revocation`](Self::check_revocation).
-    ///
-    /// It returns when the broker or the state file has the revocation. It then waits up to a second, so that a token
-    /// which you sign afterwards is valid.
+    /// Revokes all tokens issued so far to the user `id`, and closes that user's connections on all nodes.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -42,15 +38,22 @@ impl EndpointHandle {
     /// # async fn example() -> Result<(), RevokeError> {
     /// let endpoint = Endpoint::new(Config::new()).with_revocations(Duration::from_secs(24 * 60 * 60));
     /// let handle = endpoint.handle();
-    /// // At a logout, after the endpoint has started:
+    /// // On logout, after the endpoint has started:
     /// handle.revoke("users:7").await?;
     /// # Ok(())
     /// # }
     /// ```
     ///
+    /// This method does the same as the HTTP API's `/revoke` route. To reject the revoked tokens, your `connect`
+    /// callback must call [`check_revocation`](Self::check_revocation).
+    ///
+    /// The method waits until the broker or the state file has stored the revocation. It then waits up to one more
+    /// second, so that any token you sign afterward is valid.
+    ///
     /// # Errors
-    /// The endpoint has not started [with revocations](crate::Endpoint::with_revocations), or `id` is invalid. Any
-    /// other error is temporary, such as an unavailable broker, so try again.
+    /// Returns an error if `id` is invalid, or if the endpoint hasn't been started
+    /// [with revocations enabled](crate::Endpoint::with_revocations). All other errors, such as an unavailable broker,
+    /// are temporary, so you should retry.
     pub async fn revoke(&self, id: &str) -> Result<(), RevokeError> {
         if self.pubsub().histories().is_none_or(|histories| histories.feed().revocations_last_for().is_none()) {
             return Err(RevokeError("expected an endpoint that has started after with_revocations".into()));

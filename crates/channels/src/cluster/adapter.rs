@@ -13,141 +13,167 @@ use super::shared_log::SharedLog;
 use crate::envelope::TooLarge;
 use crate::history::LogLimits;
 
-/// The largest envelope of an adapter without a limit of its own, in bytes.
+/// The default maximum size of an envelope, in bytes. It applies to adapters that don't set their own limit.
 pub const DEFAULT_MAX_ENVELOPE_BYTES: usize = 1 << 20;
 
-/// Carries broadcasts between nodes, usually through a broker: a server such as NATS or Redis, or a database.
+/// Carries broadcasts between nodes, usually through a broker such as NATS, Redis or a database.
 ///
-/// Each thread passes its broadcasts to the adapter in order. The adapter must deliver the broadcasts of one thread to
-/// every other node in the same order, across all topics. It may also deliver them to the node that sent them, because
-/// [`Inbound`] drops these.
+/// Implement this trait to use a broker that Wingbeat doesn't support. Add [`log`](Self::log) to support histories, and
+/// [`leases`](Self::leases) to support rooms and online reports. `Arc<A>` is an adapter whenever `A` is, so your
+/// application can keep a reference to its adapter.
 ///
-/// No method may block, because workers call them. If the broker is slow or unreachable, the adapter keeps broadcasts
-/// in a bounded queue, and returns an error once the queue is full. It must never return `Ok` for a broadcast that it
-/// drops. `wingbeat_channels::testing::adapter_suite` tests all of this.
+/// # Requirements
+/// - Deliver each thread's broadcasts to every other node in the order the thread sent them, across all topics. You may
+///   also deliver them to the sending node, because [`Inbound`] drops them there.
+/// - Never block in any method, because workers call them.
+/// - If the broker is slow or unreachable, keep broadcasts in a bounded queue, and return an error once the queue is
+///   full.
+/// - Never return `Ok` for a broadcast that you drop.
 ///
-/// An `Arc` of an adapter is an adapter, too, so an application can keep a reference to its adapter.
+/// Use `wingbeat_channels::testing::adapter_suite` to test these requirements.
 pub trait Adapter: Send + Sync + 'static {
-    /// The name of this node: unique among the nodes, the same for as long as the adapter lives. At most 255 bytes.
+    /// Returns this node's name. The name must be unique in the cluster, be at most 255 bytes long, and stay the same
+    /// for the adapter's lifetime.
     fn node_name(&self) -> &str;
 
-    /// Starts to pass broadcasts of other nodes to `inbound`. Called once, before the endpoint accepts connections, and
-    /// not always inside a tokio runtime.
+    /// Starts passing broadcasts from other nodes to `inbound`.
+    ///
+    /// The endpoint calls this method once, before it accepts connections. The call isn't always made inside a tokio
+    /// runtime.
     ///
     /// # Errors
-    /// The broker cannot be used. The endpoint then does not start.
+    /// Returns an error if the broker can't be used. The endpoint then fails to start.
     fn start(&self, inbound: Inbound) -> Result<(), AdapterError>;
 
-    /// Sends an envelope to all other nodes. A broker that distributes load by topic can use `topic`.
+    /// Sends an envelope to all other nodes. If the broker distributes load by topic, it can use `topic` to do so.
     ///
     /// # Errors
-    /// The broker did not accept the envelope. `Ok` does not mean that any node got it: delivery is at most once.
+    /// Returns an error if the broker didn't accept the envelope. Delivery is at most once, so `Ok` doesn't guarantee
+    /// that any node received it.
     fn broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError>;
 
-    /// Sends an envelope to one node. If there is no such node, this is not an error, because many brokers cannot tell.
+    /// Sends an envelope to one node. An unknown node isn't an error, because many brokers can't detect one.
     ///
     /// # Errors
-    /// As [`broadcast`](Self::broadcast).
+    /// Returns the same errors as [`broadcast`](Self::broadcast).
     fn direct_broadcast(&self, node: &str, topic: &str, envelope: Bytes) -> Result<(), AdapterError>;
 
-    /// Closes the adapter. Later broadcasts return [`AdapterError::Closed`], and nothing is delivered to this node any
-    /// more. Called at the latest when the last [`EndpointHandle`](crate::EndpointHandle) is dropped. A second call
-    /// does nothing. An adapter that no endpoint has used may ignore the call.
+    /// Closes the adapter. After this call, broadcasts return [`AdapterError::Closed`] and the node receives nothing
+    /// more.
+    ///
+    /// The endpoint calls this method no later than when the last [`EndpointHandle`](crate::EndpointHandle) is dropped.
+    /// Calling it again does nothing. An adapter that was never used by an endpoint may ignore the call.
     fn shutdown(&self);
 
-    /// The largest envelope that the broker carries, in bytes. Default: 1 MiB. A larger broadcast is an error, and no
-    /// client gets it. The answer may change when the adapter learns the limits of its broker.
+    /// Returns the size of the largest envelope the broker can carry, in bytes. Default: 1 MiB.
+    ///
+    /// A larger broadcast fails, and no client receives it. The value can change once the adapter learns its broker's
+    /// limits.
     fn max_envelope_bytes(&self) -> usize {
         DEFAULT_MAX_ENVELOPE_BYTES
     }
 
-    /// The shared log, for topics with [history](crate::Endpoint::with_history). Called once, before
-    /// [`start`](Self::start), and only if the node has such topics, or the broker
-    /// [adds broadcasts](Self::has_messages_in_log). The limits include space for checkpoints of the histories, which
-    /// running nodes append for nodes that start later. Default: `None`; an endpoint with histories then does not start.
+    /// Opens the shared log, which topics with [history](crate::Endpoint::with_history) require. The default returns
+    /// `None`, in which case an endpoint with histories fails to start.
+    ///
+    /// The endpoint calls this method once, before [`start`](Self::start), and only if it has such topics or the broker
+    /// [adds its own broadcasts](Self::has_messages_in_log) to the log. `limits` includes space for checkpoints, which
+    /// are copies of the histories that running nodes append for nodes that start later.
     fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
         let _ = limits;
         None
     }
 
-    /// The leases of the cluster, which last for `duration`. Rooms and [online reports](crate::online) need them.
-    /// Called once, before [`start`](Self::start), and only if the endpoint has one of these. Default: `None`; such an
-    /// endpoint then does not start.
+    /// Opens the cluster's leases, which rooms and [online reports](crate::online) require. Each lease lasts for
+    /// `duration`. The default returns `None`, in which case an endpoint that uses either feature fails to start.
     ///
-    /// An adapter with leases must keep the order of all envelopes that are passed to it one after the other, whichever
-    /// threads pass them, and whether they are for one node or for all.
+    /// The endpoint calls this method once, before [`start`](Self::start), and only if it uses one of those features.
+    ///
+    /// An adapter that supports leases has a stricter ordering requirement. Envelopes passed to it one after another
+    /// must arrive in that order, even if they come from different threads, and whether they're addressed to one node
+    /// or to all.
     fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
         let _ = duration;
         None
     }
 
-    /// Whether the adapter is connected to the broker now. Default: `true`. While it is not, the node renews no
-    /// [lease](Self::leases), so that other nodes can take over its rooms.
+    /// Returns `true` if the adapter is currently connected to the broker. Default: `true`.
+    ///
+    /// A disconnected node doesn't renew its [leases](Self::leases), so that other nodes can take over its rooms.
     fn is_connected(&self) -> bool {
         true
     }
 
-    /// Waits until the broker has all broadcasts and subscriptions so far, or they are lost. Default: does not wait.
+    /// Waits until all earlier broadcasts and subscriptions have either reached the broker or been lost. The default
+    /// returns immediately.
     fn flush(&self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::ready(()))
     }
 
-    /// Sends an envelope to the other nodes that have [subscribed](Self::subscribe) to `topic`. The envelopes of one
-    /// thread to one topic must keep their order. Default: sends it to all, with [`broadcast`](Self::broadcast).
+    /// Sends an envelope to the other nodes that have [subscribed](Self::subscribe) to `topic`. The default sends it to
+    /// all nodes with [`broadcast`](Self::broadcast).
+    ///
+    /// Envelopes that one thread sends to one topic must arrive in order.
     ///
     /// # Errors
-    /// As [`broadcast`](Self::broadcast).
+    /// Returns the same errors as [`broadcast`](Self::broadcast).
     fn topic_broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
         self.broadcast(topic, envelope)
     }
 
-    /// Whether [`topic_broadcast`](Self::topic_broadcast) reaches only the nodes that have subscribed. If so, rooms
-    /// also send their broadcasts only to the nodes that need them. Default: `false`.
+    /// Returns `true` if [`topic_broadcast`](Self::topic_broadcast) reaches only the nodes that have subscribed. In
+    /// that case, rooms also send their broadcasts only to the nodes that need them. Default: `false`.
     fn routes_by_topic(&self) -> bool {
         false
     }
 
-    /// Whether this node receives the broadcasts of [`topic_broadcast`](Self::topic_broadcast) from nodes that route by
-    /// topic. If not, those nodes send it all their broadcasts. Default: [`routes_by_topic`](Self::routes_by_topic).
+    /// Returns `true` if this node receives the [topic broadcasts](Self::topic_broadcast) of nodes that route by topic.
+    /// If it returns `false`, those nodes send it all of their broadcasts. The default is the value of
+    /// [`routes_by_topic`](Self::routes_by_topic).
     ///
-    /// To change the routing of a running cluster, first let all nodes subscribe by topic without routing by it.
+    /// To change the routing mode of a running cluster, first have all nodes subscribe by topic without routing by
+    /// topic.
     fn subscribes_by_topic(&self) -> bool {
         self.routes_by_topic()
     }
 
-    /// Subscribes this node to the [broadcasts of `topic`](Self::topic_broadcast). The endpoint calls this for each
-    /// join and each subscription, even before [`start`](Self::start). Count the calls: the node needs the topic until
-    /// [`unsubscribe`](Self::unsubscribe) has been called as many times.
+    /// Subscribes this node to the [broadcasts in `topic`](Self::topic_broadcast).
     ///
-    /// Returns `None` if there is nothing to wait for, which is the default. Otherwise the join waits for the future.
-    /// The future completes when the broker has the subscription, or is unreachable. Dropping the future must not
-    /// cancel the subscription.
+    /// The endpoint calls this method for every join and every subscription, even before [`start`](Self::start). Count
+    /// the calls, because the node needs the topic until [`unsubscribe`](Self::unsubscribe) has been called the same
+    /// number of times.
     ///
-    /// Server code that subscribes does not wait for the future. Its later broadcasts should reach the broker after the
-    /// subscription, or the code can miss the answers to them.
+    /// Return `None` if there's nothing to wait for, as the default does. Otherwise, return a future that completes
+    /// when the broker has registered the subscription or is unreachable. A join waits for this future. Dropping the
+    /// future must not cancel the subscription.
     ///
-    /// The future yields an error if the broker refuses the subscription. The join is then refused with the reason
-    /// `unavailable`. The adapter logs the error, and tries again until `unsubscribe` is called.
+    /// Server code that subscribes doesn't wait for the future. Make sure its later broadcasts reach the broker after
+    /// the subscription does, or the code can miss the responses to them.
+    ///
+    /// If the broker rejects the subscription, the future must return an error, and the server then rejects the join
+    /// with the reason `unavailable`. The adapter should log the error and keep retrying until `unsubscribe` is called.
     fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, Result<(), AdapterError>>> {
         let _ = topic;
         None
     }
 
-    /// Ends one call of [`subscribe`](Self::subscribe). Default: does nothing.
+    /// Undoes one call to [`subscribe`](Self::subscribe). The default does nothing.
     fn unsubscribe(&self, topic: &str) {
         let _ = topic;
     }
 
-    /// Whether the part of the broker that carries `topic`, such as one shard, is down although the adapter is
-    /// connected. The node then does not count a kick from that topic as sent. Default: `false`.
+    /// Returns `true` if the adapter is connected but the part of the broker that carries `topic`, such as a shard, is
+    /// down. In that case, the node doesn't count a kick from that topic as sent. Default: `false`.
     fn is_topic_down(&self, topic: &str) -> bool {
         let _ = topic;
         false
     }
 
-    /// Whether the broker itself adds broadcasts of any topic to the [shared log](Self::log), as PostgreSQL does for
-    /// broadcasts from SQL. A node then opens the log even without histories. Encode such entries with
-    /// [`LogEntry::encode_broadcasts`](super::LogEntry::encode_broadcasts). Default: `false`.
+    /// Returns `true` if the broker adds its own broadcasts, for any topic, to the [shared log](Self::log). For
+    /// example, PostgreSQL does this for broadcasts from SQL. Default: `false`.
+    ///
+    /// If this method returns `true`, a node opens the log even if it has no histories. Encode the broker's entries
+    /// with [`LogEntry::encode_broadcasts`](super::LogEntry::encode_broadcasts).
     fn has_messages_in_log(&self) -> bool {
         false
     }
@@ -244,31 +270,31 @@ impl<T: AdapterWrapper> Adapter for T {
     }
 }
 
-/// The broker did not accept a broadcast, or cannot be used at all.
+/// The error returned when the broker didn't accept a broadcast or can't be used at all.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum AdapterError {
-    /// The adapter was shut down, or its connection is lost for good.
+    /// The adapter was shut down, or it has permanently lost its connection.
     #[error("the adapter is closed")]
     Closed,
-    /// The queue of broadcasts for the broker is full.
+    /// The outgoing queue to the broker is full.
     #[error("the adapter's queue is full")]
     Full,
     /// The broadcast is too large for the broker.
     #[error(transparent)]
     TooLarge(#[from] TooLarge),
-    /// Another node has this name already.
+    /// Another node already has this name.
     #[error("there is a node {0:?} already")]
     NodeTaken(String),
-    /// An error of the broker.
+    /// An error from the broker.
     #[error(transparent)]
     Engine(Box<dyn std::error::Error + Send + Sync>),
-    /// The broker has no space for an entry of the shared log. Contains the broker's own error.
+    /// The broker has no space for a new entry in the shared log. Contains the broker's own error.
     #[error("the broker is full: {0}")]
     BrokerFull(Box<dyn std::error::Error + Send + Sync>),
 }
 
 wingbeat_base::debug_as_sentence!(AdapterError);
 
-/// A future for the answer of a broker.
+/// A boxed future that resolves to the broker's response.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;

@@ -18,7 +18,7 @@ use crate::delivery::{Broadcast, Removal};
 use crate::envelope::{Envelope, EnvelopeError};
 use crate::worker::{LocalDelivery, post};
 
-/// Receives the envelopes of other nodes from an adapter. Clones are cheap.
+/// The handle that an adapter uses to deliver envelopes from other nodes. It's cheap to clone.
 #[derive(Clone)]
 pub struct Inbound {
     pub(crate) local: Arc<LocalDelivery>,
@@ -34,34 +34,35 @@ pub struct Inbound {
 /// The `origin` of an envelope that copies a message of the shared log for a node that does not read the log.
 pub(super) const COPY_ORIGIN: &str = "\0";
 
-/// A broadcast of another node was not delivered, or not to all members.
+/// The error returned when a broadcast from another node wasn't delivered to all members.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum InboundError {
-    /// The bytes are not an envelope.
+    /// The bytes aren't a valid envelope.
     #[error(transparent)]
     Envelope(#[from] EnvelopeError),
-    /// A worker has ended or its inbox is full. Other workers may have delivered the broadcast.
+    /// A worker has stopped, or its inbox is full. Other workers may have delivered the broadcast.
     #[error("not every worker took a broadcast of another node: {0}")]
     Workers(#[from] SendError),
 }
 
 impl Inbound {
-    /// Delivers an envelope to all members on this node, unless this node sent it. Does not block. Broadcasts arrive in
-    /// the order of the calls.
+    /// Delivers an envelope to all members on this node, unless this node sent it.
+    ///
+    /// This method doesn't block. Members receive broadcasts in the order of the calls.
     ///
     /// # Errors
-    /// The bytes are not an envelope, or not every worker accepted it. This method also logs the error, so an adapter
-    /// may ignore it.
+    /// Returns an error if the bytes aren't a valid envelope or a worker didn't accept it. The error is also logged, so
+    /// an adapter can ignore it.
     pub fn deliver(&self, envelope: &[u8]) -> Result<(), InboundError> {
         self.deliver_all([envelope])
     }
 
-    /// Delivers several envelopes, as [`deliver`](Self::deliver) does one. This takes less time, because each worker is
-    /// woken only once.
+    /// Like [`deliver`](Self::deliver), but delivers several envelopes. This is faster than separate calls, because it
+    /// wakes each worker only once.
     ///
     /// # Errors
-    /// The first error, after every envelope was tried.
+    /// Tries every envelope, and then returns the first error.
     pub fn deliver_all(&self, envelopes: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Result<(), InboundError> {
         let mut broadcasts = Vec::new();
         let mut delivered = Ok(());
@@ -71,16 +72,17 @@ impl Inbound {
         delivered.and(self.local.fan_out_all(broadcasts).map_err(warn))
     }
 
-    /// Whether a worker is so far behind that it would reject a broadcast now. An adapter can then pause briefly before
-    /// it [delivers](Self::deliver) more.
+    /// Returns `true` if a worker is so far behind that it would currently reject a broadcast. An adapter can then
+    /// pause briefly before it [delivers](Self::deliver) more.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.local.workers().is_some_and(|workers| post::check_inboxes(workers, usize::MAX) == Err(SendError::Busy))
     }
 
-    /// Reports that the adapter has connected again, so that the node fetches the logouts and kicks that it has missed.
-    /// The node also polls [`Adapter::is_connected`](super::Adapter::is_connected), but would not notice a short outage
-    /// that way.
+    /// Tells the node that the adapter has reconnected, so that the node fetches any logouts and kicks it missed.
+    ///
+    /// The node also polls [`Adapter::is_connected`](super::Adapter::is_connected), but polling alone can miss a short
+    /// outage.
     pub fn handle_reconnected(&self) {
         self.nodes.handle_disconnected();
         self.nodes.asked.notify_one();

@@ -6,33 +6,40 @@ use bytes::Bytes;
 use super::adapter::{AdapterError, BoxFuture};
 use crate::history::{LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry};
 
-/// A log in a broker: every node reads what any node appends, in the same order. It carries the messages of topics with
-/// [history](crate::Endpoint::with_history).
+/// A log, stored in the broker, that carries the messages of topics with [history](crate::Endpoint::with_history). Any
+/// node can append entries, and every node reads them in the same order.
 ///
-/// Workers do not call these methods, so they may wait. After an error the caller tries again later, except after
+/// Workers never call these methods, so it's fine for them to wait. The caller retries after any error except
 /// [`AdapterError::TooLarge`].
 pub trait SharedLog: Send + Sync + 'static {
-    /// Appends an entry, unless one with the same `id` was appended within the last two minutes. Returns `Ok` in both
-    /// cases. If a node waits for each answer before it appends again, its entries must keep their order.
+    /// Appends an entry, unless an entry with the same `id` was appended in the last two minutes. Returns `Ok` in
+    /// either case.
+    ///
+    /// If a node waits for each call to finish before making the next, its entries must stay in order.
     ///
     /// # Errors
-    /// The broker did not confirm the entry, but may have appended it.
+    /// Returns an error if the broker didn't confirm the entry. The broker may have appended it anyway.
     fn append(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<(), AdapterError>>;
 
-    /// Appends the first of `entries`, and as many of the next ones as can share its round trip and its commit. Nodes
-    /// call only this method. The default passes the first entry to [`append`](Self::append), and returns `[false]`.
+    /// Appends the first of `entries`, plus as many of the following ones as fit in the same round trip and commit.
     ///
-    /// Returns one value for each entry that the log now has: `true` if it is certain that this call has appended it.
-    /// That matters for calls of the HTTP API with the same `Idempotency-Key`, which have the same `id` on all nodes. A
-    /// node expects to read such an entry back only after `true`. If the broker then loses the entry before the node
-    /// has read it, the node tells its clients of a gap.
+    /// This is the only method that nodes call to append. The default passes the first entry to
+    /// [`append`](Self::append) and returns `[false]`.
     ///
-    /// The caller passes the remaining entries again. The broker may already have some of them. But entries with a
-    /// [private id](NewEntry::has_private_id) must keep their order, also after a failure.
+    /// The caller passes the remaining entries to a later call, and the broker may already have some of them by then.
+    /// Entries with a [private ID](NewEntry::has_private_id) must stay in order, even after a failure.
+    ///
+    /// # Return value
+    /// Returns one value for each entry that's now in the log. The value is `true` if this call is certain to have
+    /// appended the entry, as opposed to finding a duplicate.
+    ///
+    /// The difference matters for HTTP API requests with the same `Idempotency-Key`, which have the same `id` on all
+    /// nodes. A node expects to read such an entry back only if the value was `true`. If the broker then loses the
+    /// entry before the node has read it, the node reports a gap to its clients.
     ///
     /// # Errors
-    /// The broker did not confirm the first entry. The error is [`AdapterError::TooLarge`] if the broker can never
-    /// store that entry, and [`AdapterError::BrokerFull`] if it has no space now.
+    /// Returns an error if the broker didn't confirm the first entry. The error is [`AdapterError::TooLarge`] if the
+    /// broker can never store that entry, or [`AdapterError::BrokerFull`] if it's currently out of space.
     fn append_many(&self, entries: Vec<NewEntry>) -> BoxFuture<'_, Result<Vec<bool>, AdapterError>> {
         Box::pin(async move {
             let Some(NewEntry { id, entry, .. }) = entries.into_iter().next() else { return Ok(Vec::new()) };
@@ -41,51 +48,59 @@ pub trait SharedLog: Send + Sync + 'static {
         })
     }
 
-    /// Drops the entries before the offset `first`, which no node needs any more. Their ids stay known. This should
-    /// also work while the broker is full. The default drops nothing, so the log then grows up to its limits.
+    /// Drops the entries before the offset `first`, because no node needs them anymore. The default drops nothing, so
+    /// the log grows until it reaches its limits.
     ///
-    /// Does nothing if the log has no entry at `first`. The log therefore never becomes empty, and a late call spares
-    /// a shorter log that has replaced this one.
+    /// The broker must still recognize the IDs of the dropped entries. Trimming should work even while the broker is
+    /// full.
+    ///
+    /// If the log has no entry at `first`, this method must do nothing. That way, the log never becomes empty, and a
+    /// delayed call can't damage a shorter log that has replaced this one.
     ///
     /// # Errors
-    /// The broker is unreachable. It may have dropped some of the entries.
+    /// Returns an error if the broker is unreachable. It may have dropped some of the entries.
     fn trim(&self, first: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
         let _ = first;
         Box::pin(std::future::ready(Ok(())))
     }
 
-    /// How much the broker can store. Nodes choose the [limits](Self::set_limits) of the log to fit, and ask again from
-    /// time to time. The default knows no limit.
+    /// Returns how much the broker can store. The default reports no limit.
+    ///
+    /// Nodes call this method periodically and choose the log's [limits](Self::set_limits) to fit.
     ///
     /// # Errors
-    /// The broker is unreachable.
+    /// Returns an error if the broker is unreachable.
     fn capacity(&self) -> BoxFuture<'_, Result<LogCapacity, AdapterError>> {
         Box::pin(std::future::ready(Ok(LogCapacity::default())))
     }
 
-    /// The range of entries that the broker has now.
+    /// Returns the range of entries that the broker currently stores.
     ///
     /// # Errors
-    /// The broker is unreachable.
+    /// Returns an error if the broker is unreachable.
     fn bounds(&self) -> BoxFuture<'_, Result<LogBounds, AdapterError>>;
 
-    /// Returns some entries after the offset `after`, oldest first. Waits until there is one, but may return an empty
-    /// list after a while.
+    /// Returns a batch of entries after the offset `after`, oldest first.
+    ///
+    /// This method waits until an entry is available, but may return an empty list after a while. The caller then
+    /// checks the [bounds](Self::bounds).
     ///
     /// # Errors
-    /// The connection is lost, or the log was replaced since the last read: entries of the new log must not look like
-    /// the next ones of the old. The caller then checks the [bounds](Self::bounds), and reads its newest entry again to
-    /// compare it. It also checks the bounds after an empty list.
+    /// Returns an error if the connection is lost. It must also return an error if the log has been replaced since the
+    /// last read, so that the new log's entries aren't mistaken for a continuation of the old one. After an error, the
+    /// caller checks the bounds and rereads its newest entry to compare it.
     fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>>;
 
-    /// Replaces the limits with which this node [opened](crate::Adapter::log) the log. Must not block.
+    /// Replaces the limits that this node [opened](crate::Adapter::log) the log with. This method must not block. The
+    /// default ignores the call, in which case all nodes must have the same histories.
     ///
-    /// Other nodes may need higher limits than this node. So a node first sets `None`. While the limits are `None`, the
-    /// adapter must not make the log drop anything that the limits of other nodes keep. Once the node has read the log,
-    /// it sets the limits that all nodes need together. The default ignores the call, so all nodes then need the same
-    /// histories. A node also sets `None` while its broadcasts wait for a new copy of a revocation.
+    /// Other nodes may need higher limits than this one, so a node starts by passing `None`. While the limits are
+    /// `None`, the adapter must not make the log drop anything that other nodes' limits would keep. Once the node has
+    /// read the log, it passes limits that are high enough for all nodes. A node also passes `None` while its
+    /// broadcasts are waiting for a new copy of a revocation.
     ///
-    /// [`LogLimits::keep_from`] can change with each append, so compare only the other fields before you ask the broker.
+    /// [`LogLimits::keep_from`] can change with every append, so contact the broker only if one of the other fields has
+    /// changed.
     fn set_limits(&self, limits: Option<LogLimits>) {
         let _ = limits;
     }

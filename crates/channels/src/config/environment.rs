@@ -15,21 +15,21 @@ const MIN_SEND_BUFFER_BYTES: usize = 4 << 10;
 const MAX_SEND_BUFFER_BYTES: usize = 1 << 30;
 
 impl Config {
-    /// Reads the configuration from environment variables. A variable that is unset or empty leaves the default.
+    /// Reads the configuration from environment variables. If a variable is unset or empty, its default applies.
     ///
     /// | variable | value |
     /// |---|---|
-    /// | `WINGBEAT_LISTEN` | the address to listen on, such as `0.0.0.0:4000`, or `0.0.0.0` with the port of `PORT` |
-    /// | `PORT` | the port to listen on, unless `WINGBEAT_LISTEN` has one |
+    /// | `WINGBEAT_LISTEN` | the address to listen on, such as `0.0.0.0:4000`, or `0.0.0.0` to use the port in `PORT` |
+    /// | `PORT` | the port to listen on, unless `WINGBEAT_LISTEN` includes one |
     /// | `WINGBEAT_THREADS` | the number of workers |
     /// | `WINGBEAT_MEMORY` | the [memory](wingbeat_transport::Config::with_memory_bytes) that the process may use, such as `512MiB` |
     /// | `WINGBEAT_SHARED_LOG_SIZE` | the [space](Self::with_shared_log_bytes) for histories in the broker, such as `25MiB` |
     /// | `WINGBEAT_SEND_BUFFER_SIZE` | the kernel's [send buffer](wingbeat_transport::Config::send_buffer_bytes) for each connection, such as `128KiB` |
-    /// | `WINGBEAT_SECRET`, `WINGBEAT_SECRET_FILE` | the secret that signs tokens, or the path of a file that has it |
+    /// | `WINGBEAT_SECRET`, `WINGBEAT_SECRET_FILE` | the secret that signs tokens, or the path of a file that contains it |
     /// | `WINGBEAT_MAX_CONNECTIONS`, `WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS` | a number |
     /// | `WINGBEAT_CONNECT_RATE`, `WINGBEAT_JOIN_RATE` | a [`Rate`] such as `20/s:100`, or `off` |
     /// | `WINGBEAT_MESSAGE_RATE`, `WINGBEAT_REFUSAL_RATE`, `WINGBEAT_API_RATE` | a rate, or `off` |
-    /// | `WINGBEAT_RATE_LIMITS` | `on`, `dry_run`, or `off`, which leaves only the limits of routes |
+    /// | `WINGBEAT_RATE_LIMITS` | `on`, `dry_run`, or `off`, which keeps only the limits set on routes |
     ///
     /// [`ApiOptions::from_env`] reads `WINGBEAT_API_KEY`.
     ///
@@ -40,14 +40,15 @@ impl Config {
     /// ```
     ///
     /// # Errors
-    /// A variable has an invalid value, or an unknown name that begins with `WINGBEAT_`. Unknown names are refused so
-    /// that you notice a misspelt setting. The error names the variable.
+    /// Returns an error that names the variable if its value is invalid. A secret is invalid if it's a path, a comment,
+    /// or a placeholder such as `${NAME}`.
     ///
-    /// A secret is invalid if it is a path, a comment, or a placeholder such as `${NAME}`.
+    /// Also returns an error for an unknown variable that starts with `WINGBEAT_`, so that you notice a misspelled
+    /// setting. Three kinds of unknown variables are ignored:
     ///
-    /// Three kinds of unknown variables are ignored: those that Kubernetes or Docker set for a service such as
-    /// `wingbeat-redis`, the settings of `wingbeat serve`, such as `WINGBEAT_NATS`, and a few that a backend would use,
-    /// such as `WINGBEAT_URL`.
+    /// - variables that Kubernetes or Docker set for a service with a name such as `wingbeat-redis`
+    /// - settings for `wingbeat serve`, such as `WINGBEAT_NATS`
+    /// - a few variables that backends use, such as `WINGBEAT_URL`
     pub fn from_env() -> Result<Self, ConfigError> {
         for (name, value) in std::env::vars_os() {
             if let Some(name) = name.to_str() {
@@ -101,10 +102,12 @@ impl Config {
 }
 
 impl ApiOptions {
-    /// The defaults, with the keys in `WINGBEAT_API_KEY`: one, or several with commas between them.
-    /// `WINGBEAT_API_KEY_FILE` can name a file that has them instead.
+    /// Creates the default options with the keys from `WINGBEAT_API_KEY`.
     ///
-    /// The endpoint does not start if that file cannot be read, or if a key is a path or a placeholder such as
+    /// Separate multiple keys with commas. To read the keys from a file instead, set `WINGBEAT_API_KEY_FILE` to its
+    /// path.
+    ///
+    /// The endpoint fails to start if that file can't be read, or if a key is a path or a placeholder such as
     /// `${NAME}`.
     #[must_use]
     pub fn from_env() -> Self {

@@ -2,39 +2,39 @@
 
 use wingbeat_base::setting::Leak;
 
-/// An environment variable is invalid.
+/// The error returned when an environment variable is invalid.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
     /// A variable has an invalid value.
     #[error("{name} is {value:?}, expected {}{}", expected(name), Leak::hint(value))]
     Value {
-        /// The variable.
+        /// The name of the variable.
         name: &'static str,
         /// The invalid value.
         value: String,
     },
-    /// A variable is not UTF-8. Its value is not shown, because it may be the secret.
+    /// A variable isn't valid UTF-8. The error omits the value, because it could be a secret.
     #[error("{name} is not UTF-8")]
     NotUnicode {
-        /// The variable.
+        /// The name of the variable.
         name: &'static str,
     },
-    /// The name of a variable begins with `WINGBEAT_`, but there is no such setting.
+    /// A variable starts with `WINGBEAT_` but isn't a known setting.
     #[error("{name} is not a setting{}", advice(nearest))]
     Unknown {
-        /// The variable.
+        /// The name of the variable.
         name: String,
-        /// The setting that was probably meant; empty if no name is similar.
+        /// The setting you probably meant, or an empty string if no setting has a similar name.
         nearest: &'static str,
     },
-    /// A secret, or the file that should have it, cannot be used.
+    /// A secret is invalid, or the file that should contain it can't be used.
     #[error("{name}: {reason}")]
     #[non_exhaustive]
     Secret {
-        /// The variable.
+        /// The name of the variable.
         name: &'static str,
-        /// The cause, without the secret.
+        /// A description of the problem. It never includes the secret.
         reason: String,
     },
 }

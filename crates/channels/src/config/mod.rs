@@ -11,9 +11,7 @@ use wingbeat_transport as transport;
 pub use self::error::ConfigError;
 use crate::limits::RateLimits;
 
-/// The configuration of an endpoint: addresses, threads, limits and the secret.
-///
-/// A server without channels takes [the transport's `Config`](transport::Config), which is a field of this one.
+/// An endpoint's configuration, including its addresses, threads, limits and secret.
 ///
 /// ```
 /// # use wingbeat_channels::*;
@@ -23,13 +21,18 @@ use crate::limits::RateLimits;
 /// let endpoint = Endpoint::new(config);
 /// # Ok::<_, Box<dyn std::error::Error>>(())
 /// ```
+///
+/// To read the configuration from environment variables, use [`from_env`](Self::from_env). A server without channels
+/// uses [the transport's `Config`](transport::Config) instead, which this type contains as a field.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Config {
-    /// Addresses, threads and the limits of the transport. The defaults are those of the transport, except that the
-    /// [limit per address](transport::Config::with_max_connections_per_address) is 10,000 connections, one hundredth of
-    /// the total. Private addresses are [exempt](transport::Config::with_private_addresses_exempt) from it, because
-    /// they usually belong to a proxy that is not configured as trusted.
+    /// The transport's settings, such as addresses, threads and limits.
+    ///
+    /// These have the transport's defaults, except that the
+    /// [limit per address](transport::Config::with_max_connections_per_address) is 10,000 connections, or one-hundredth
+    /// of the total. Private addresses are [exempt](transport::Config::with_private_addresses_exempt) from this limit,
+    /// because they usually belong to a proxy that hasn't been configured as trusted.
     pub transport: transport::Config,
     pub(crate) rate_limits: RateLimits,
     pub(crate) secret_key_base: Option<String>,
@@ -63,21 +66,21 @@ impl Default for Config {
 }
 
 impl Config {
-    /// Defaults: `127.0.0.1:4000`, a worker per core, a random secret.
+    /// Creates the default configuration, which listens on `127.0.0.1:4000`, runs one worker per core and uses a random
+    /// secret.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Sets where to listen.
+    /// Sets the address to listen on. Default: `127.0.0.1:4000`.
     #[must_use]
     pub fn with_listen(mut self, listen: SocketAddr) -> Self {
         self.transport.listen = listen;
         self
     }
 
-    /// Adds an address, Unix socket or TLS port to listen on; the address of [`with_listen`](Self::with_listen) is then
-    /// ignored.
+    /// Adds an address, Unix socket or TLS port to listen on.
     ///
     /// ```no_run
     /// # use wingbeat_channels::*;
@@ -87,62 +90,70 @@ impl Config {
     /// let config = Config::new().with_listener(Listener::tcp("0.0.0.0:443".parse()?).with_tls(tls));
     /// # Ok::<_, Box<dyn std::error::Error>>(())
     /// ```
+    ///
+    /// Once you add a listener, the server ignores the address set by [`with_listen`](Self::with_listen).
     #[must_use]
     pub fn with_listener(mut self, listener: transport::listen::Listener) -> Self {
         self.transport = self.transport.with_listener(listener);
         self
     }
 
-    /// Sets the number of workers.
+    /// Sets the number of worker threads. Default: one per core.
     #[must_use]
     pub fn with_threads(mut self, threads: usize) -> Self {
         self.transport = self.transport.with_threads(threads);
         self
     }
 
-    /// Sets how often clients may connect, join and push, unless a mount has its own limits. Default:
-    /// [`RateLimits::default`].
+    /// Sets how often clients can connect, join and push. Default: [`RateLimits::default`].
     ///
     /// ```
     /// # use wingbeat_channels::*;
     /// let limits = RateLimits::new().with_messages(Rate::per_second(100).with_burst(1_000));
     /// let config = Config::new().with_rate_limits(limits);
     /// ```
+    ///
+    /// A mount can override these limits with its own.
     #[must_use]
     pub fn with_rate_limits(self, rate_limits: RateLimits) -> Self {
         Self { rate_limits, ..self }
     }
 
-    /// Sets how many bytes the shared log may take in the broker; less than 4 MiB counts as 4 MiB. Give all nodes the
-    /// same size.
-    ///
-    /// Default: four times the memory limits of all [histories](crate::History), but at most half of the broker's
-    /// limit, if the adapter knows that. The histories drop their oldest messages to fit into a quarter of the size.
+    /// Sets how much of the broker's storage the shared log can use, in bytes.
     ///
     /// ```
     /// # use wingbeat_channels::*;
     /// let config = Config::new().with_shared_log_bytes(25 << 20);
     /// ```
+    ///
+    /// The default is four times the combined memory limits of all [histories](crate::History). If the adapter knows
+    /// the broker's size limit, the default is capped at half of it.
+    ///
+    /// Histories drop their oldest messages to stay within a quarter of this size. Values below 4 MiB are raised to 4
+    /// MiB. Use the same size on every node.
     #[must_use]
     pub fn with_shared_log_bytes(self, bytes: usize) -> Self {
         Self { shared_log_bytes: Some(bytes.max(MIN_SHARED_LOG_BYTES)), ..self }
     }
 
-    /// Sets the secret that signs tokens, which must have at least 20 bytes. Default: a random secret, so a restart
-    /// makes all tokens invalid.
+    /// Sets the secret that signs tokens. The secret must be at least 20 bytes long.
     ///
     /// ```no_run
     /// # use wingbeat_channels::*;
     /// let config = Config::new().with_secret_key_base(std::env::var("SECRET_KEY_BASE")?);
     /// # Ok::<_, Box<dyn std::error::Error>>(())
     /// ```
+    ///
+    /// By default, the endpoint uses a random secret, so a restart invalidates all tokens.
     #[must_use]
     pub fn with_secret_key_base(self, secret_key_base: impl Into<String>) -> Self {
         Self { secret_key_base: Some(secret_key_base.into()), ..self }
     }
 
-    /// Turns off the warning that no secret is configured. Use this if the application signs no
-    /// [tokens](crate::token), for example because its clients log in with a JWT.
+    /// Disables the warning that no secret is configured.
+    ///
+    /// Use this method if your application doesn't sign [tokens](crate::token), for example because its clients log in
+    /// with a JWT.
     #[must_use]
     pub fn without_secret_warning(self) -> Self {
         Self { needs_secret: false, ..self }

@@ -6,9 +6,7 @@ use super::{Endpoint, Running};
 use crate::error::Error;
 
 impl<A: Send + Sync + 'static> Endpoint<A> {
-    /// Starts the endpoint, and adds it to an axum application. The returned router also serves the endpoint's paths,
-    /// and the handlers of `app` can extract a [`WebSocketUpgrade`](wingbeat_transport::WebSocketUpgrade). All
-    /// WebSockets share the workers, the limits and the drain.
+    /// Starts the endpoint and adds it to an axum application.
     ///
     /// ```no_run
     /// # use wingbeat_channels::{Config, Endpoint, Socket};
@@ -24,24 +22,30 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// # }
     /// ```
     ///
-    /// Call this after you have added your routes. A layer applies to the endpoint's paths only if you add it to the
-    /// returned router. [`into_service`](Self::into_service) says how long the workers run.
+    /// The returned router serves the endpoint's paths as well as your routes, and the handlers in `app` can extract a
+    /// [`WebSocketUpgrade`](wingbeat_transport::WebSocketUpgrade). All WebSockets share the same workers and limits,
+    /// and they drain together.
+    ///
+    /// Call this method after you have added your routes. A layer applies to the endpoint's paths only if you add it to
+    /// the returned router. See [`into_service`](Self::into_service) for how long the workers run.
     ///
     /// # Errors
-    /// As [`into_service`](Self::into_service).
+    /// Returns the same errors as [`into_service`](Self::into_service).
     ///
     /// # Panics
-    /// If `app` has a route at one of the endpoint's paths.
+    /// Panics if `app` already has a route at one of the endpoint's paths.
     pub fn attach<S: Clone + Send + Sync + 'static>(self, app: Router<S>) -> Result<(Router<S>, Running), Error> {
         let (mounted, running) = self.into_service()?;
         Ok((mounted.attach(app).merge(mounted.router()), running))
     }
 
-    /// As [`attach`](Self::attach) with an empty router. Prefer `attach`: the routes that you merge with this router
-    /// cannot extract a `WebSocketUpgrade`.
+    /// Starts the endpoint and returns a router that serves only the endpoint's paths.
+    ///
+    /// This is like calling [`attach`](Self::attach) with an empty router. Prefer `attach`, because routes that you
+    /// merge with this router can't extract a `WebSocketUpgrade`.
     ///
     /// # Errors
-    /// As [`into_service`](Self::into_service).
+    /// Returns the same errors as [`into_service`](Self::into_service).
     pub fn router<S: Clone + Send + Sync + 'static>(self) -> Result<(Router<S>, Running), Error> {
         let (mounted, running) = self.into_service()?;
         Ok((mounted.router(), running))

@@ -31,7 +31,7 @@ use crate::socket::{MountOptions, Socket};
 use crate::telemetry::{Observer, Telemetry};
 use crate::token::{SecretError, Tokens};
 
-/// A server with its sockets. Add each socket with its path, then start the endpoint.
+/// A server for sockets and their channels.
 ///
 /// ```no_run
 /// # async fn example<S: wingbeat_channels::Socket<State = ()>>() -> Result<(), wingbeat_channels::Error> {
@@ -43,6 +43,10 @@ use crate::token::{SecretError, Tokens};
 /// # Ok(())
 /// # }
 /// ```
+///
+/// Create an endpoint from a [`Config`] and mount each of your sockets with [`socket`](Self::socket). Then run it with
+/// [`start`](Self::start) or [`serve_until_signal`](Self::serve_until_signal). To broadcast from other parts of your
+/// application, get a [`handle`](Self::handle) before you start the endpoint.
 pub struct Endpoint<A = ()> {
     server: Server,
     pub(crate) shared: Arc<EndpointState<A>>,
@@ -90,7 +94,7 @@ impl<T: Send + Sync + 'static> StateOf<T> for T {
 pub(crate) type SocketPaths = Vec<(TypeId, String)>;
 
 impl Endpoint {
-    /// An endpoint without sockets. It serves the browser client at `/wingbeat.js`.
+    /// Creates an endpoint with no sockets. The endpoint serves the browser client at `/wingbeat.js`.
     pub fn new(config: Config) -> Self {
         let has_secret = config.secret_key_base.is_some();
         if !has_secret && config.needs_secret {
@@ -135,7 +139,7 @@ impl Endpoint {
 }
 
 impl<A: Send + Sync + 'static> Endpoint<A> {
-    /// Sets the application's own state, for the sockets that are mounted after this.
+    /// Sets the application state for all sockets that you mount after this call.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -173,11 +177,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         }
     }
 
-    /// Mounts a socket at `path` with the default options: clients connect to `path` + `/websocket`. The path may have
-    /// `:variables`, which become params.
-    ///
-    /// The endpoint must have the state that the socket names as its [`State`](Socket::State): call
-    /// [`with_state`](Self::with_state) before this.
+    /// Mounts a socket at `path` with the default options.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -187,6 +187,12 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     ///     .socket::<TeamSocket>("/teams/:team/socket"); // `connect` reads `params.get("team")`
     /// # }
     /// ```
+    ///
+    /// Clients connect to `path` followed by `/websocket`. The path can contain variables such as `:team`, which the
+    /// socket receives as params.
+    ///
+    /// The endpoint's state must have the socket's [`State`](Socket::State) type. If your socket uses state, call
+    /// [`with_state`](Self::with_state) first.
     #[must_use]
     pub fn socket<S: Socket>(self, path: &str) -> Self
     where
@@ -195,8 +201,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         A::mount::<S>(self, path, MountOptions::default())
     }
 
-    /// Mounts a socket at `path` with options of its own. A socket with channels takes [`MountOptions`], while a raw
-    /// [handler](Self::handler) takes the transport's [`SocketOptions`].
+    /// Mounts a socket at `path` with the given options.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -205,6 +210,9 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// let endpoint = Endpoint::new(Config::new()).socket_with::<UserSocket>("/socket", options);
     /// # }
     /// ```
+    ///
+    /// A socket with channels is configured with [`MountOptions`]. A raw [handler](Self::handler) uses the transport's
+    /// [`SocketOptions`] instead.
     #[must_use]
     pub fn socket_with<S: Socket>(self, path: &str, options: MountOptions) -> Self
     where
@@ -247,13 +255,19 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self
     }
 
-    /// Mounts a raw handler, which is a socket without channels, at `path` + `/websocket`, and also for long polling if
-    /// `longpoll` is given. `open` gets the request and returns a handler or refuses, as in [`Server::handler`]. A
-    /// refused long-poll client always gets 403.
+    /// Mounts a raw handler, which serves a WebSocket without channels, at `path` followed by `/websocket`.
     ///
-    /// Long-poll clients receive binary messages as `{"binary": "<base64>"}` and text messages as strings. A POST of
-    /// the type `application/x-ndjson` has one message per line: lines that begin with `[` are text, all others are
-    /// binary messages in base64. The body of any other POST is one text message.
+    /// The server calls `open` with each request. As in [`Server::handler`], `open` either returns a handler or rejects
+    /// the request.
+    ///
+    /// # Long polling
+    /// If you pass `longpoll`, clients can also connect with long polling. A rejected long-poll client always gets a
+    /// 403 response.
+    ///
+    /// Long-poll clients receive binary messages as `{"binary": "<base64>"}` and text messages as strings. They send
+    /// messages with POST requests. If the content type is `application/x-ndjson`, each line of the body is one
+    /// message: lines that start with `[` are text, and all other lines are base64-encoded binary messages. With any
+    /// other content type, the whole body is one text message.
     #[must_use]
     pub fn handler<H: Into<Accept>>(
         mut self,
@@ -278,13 +292,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self
     }
 
-    /// Keeps the recent broadcasts of the topics that match `pattern`, an exact topic or a prefix such as `chat:*`.
-    /// When a client reconnects and joins again, it gets the messages that it missed, each once and in order, or it is
-    /// told that there is a gap. Every client that may join a topic may read its history. If several patterns match,
-    /// the first one counts.
-    ///
-    /// A client gets missed messages only if it asks for them: see `docs/guide/history.md`. The history keeps only
-    /// [broadcasts](EndpointHandle::broadcast) to all nodes, not pushes or broadcasts to one node.
+    /// Stores the recent broadcasts of the topics that match `pattern`, so that clients can recover messages they
+    /// missed.
     ///
     /// ```
     /// use wingbeat_channels::{Config, Endpoint, History};
@@ -292,8 +301,32 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// let endpoint = Endpoint::new(Config::new()).with_history("chat:*", History::new());
     /// ```
     ///
-    /// The endpoint does not start if `pattern` has a `*` before its end, or if it matches topics whose channel
-    /// [intercepts](crate::Channel::INTERCEPT) broadcasts.
+    /// `pattern` is either an exact topic or a prefix such as `chat:*`. If several patterns match a topic, the first
+    /// one applies. You don't need to change your channels.
+    ///
+    /// When a client rejoins, it receives the messages it missed, in order and without duplicates. If the server no
+    /// longer has all of them, it reports a gap instead. Wingbeat's clients request missed messages automatically. For
+    /// other clients, see `docs/guide/history.md`.
+    ///
+    /// **Any client that can join a topic can read its history.** To read it on the server, call
+    /// [`EndpointHandle::history`].
+    ///
+    /// # What a history doesn't include
+    /// A history stores only [broadcasts](EndpointHandle::broadcast) to all nodes. A client can't recover these
+    /// messages:
+    ///
+    /// - Pushes and replies, which go to a single client. To retain messages for one user, enable history on that
+    ///   user's own topic.
+    /// - Its own `broadcast_from` messages. Other members can recover them, but the sender doesn't receive them after a
+    ///   reconnect. After a page reload, however, the server treats the sender as a new client, which can request them
+    ///   with `last`.
+    /// - Broadcasts to a single node (`local_broadcast` and `direct_broadcast`).
+    /// - Broadcasts sent by a room or by Phoenix nodes.
+    ///
+    /// # Startup errors
+    /// The endpoint fails to start if `pattern` has a `*` anywhere but at the end. It also fails to start if `pattern`
+    /// matches topics whose channel [intercepts](crate::Channel::INTERCEPT) broadcasts, because replayed messages would
+    /// bypass the filter in `handle_out`.
     #[must_use]
     pub fn with_history(mut self, pattern: &str, history: History) -> Self {
         match TopicPattern::parse(pattern) {
@@ -306,9 +339,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self
     }
 
-    /// Keeps the node from being [ready](EndpointHandle::is_ready) until `check` has returned `true` once. Use it for
-    /// something that every login needs, such as the keys of an identity provider. `is_ready` calls the check, so the
-    /// check must neither block nor call `is_ready`. An endpoint can have several checks.
+    /// Adds a check that must return `true` once before the node becomes [ready](EndpointHandle::is_ready).
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -317,15 +348,16 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// let endpoint = Endpoint::new(Config::new()).with_ready_check(|| SETTINGS.get().is_some());
     /// assert!(!endpoint.handle().is_ready());
     /// ```
+    ///
+    /// Use a check for something that every login needs, such as an identity provider's keys. An endpoint can have
+    /// several checks. They run inside `is_ready`, so they must not block or call `is_ready` themselves.
     #[must_use]
     pub fn with_ready_check(self, check: impl Fn() -> bool + Send + 'static) -> Self {
         self.shared.handle.ready_checks().add(check);
         self
     }
 
-    /// Mounts the HTTP API, with which other programs broadcast, disconnect and kick clients, and list presences: see
-    /// `docs/guide/publishing.md`. If `options` has no key, nothing is mounted. Other paths under `/api` stay the
-    /// application's.
+    /// Mounts the HTTP API, which lets other programs broadcast, disconnect or kick clients, and list presences.
     ///
     /// ```
     /// use wingbeat_channels::{ApiOptions, Config, Endpoint};
@@ -333,12 +365,14 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// let endpoint = Endpoint::new(Config::new()).with_api(ApiOptions::from_env());
     /// ```
     ///
-    /// The endpoint does not start if a key is [invalid](ApiOptions::with_key).
+    /// See `docs/guide/publishing.md` for the routes. Your application still receives requests for all other paths
+    /// under `/api`. If `options` has no key, the API isn't mounted. If a key is [invalid](ApiOptions::with_key), the
+    /// endpoint fails to start.
     ///
-    /// With several nodes, a batch of broadcasts travels as one message of the broker. If a history keeps any broadcast
-    /// of the batch, the whole batch goes through the shared log. Later broadcasts without history can then overtake
-    /// it. If no history keeps any of its broadcasts, a node that loses its connection to the broker can miss the whole
-    /// batch.
+    /// # Batches on several nodes
+    /// A batch of broadcasts travels through the broker as a single message. If any broadcast in the batch is stored in
+    /// a history, the whole batch goes through the shared log, and later broadcasts to topics without history can
+    /// overtake it. Otherwise, a node that loses its broker connection can miss the whole batch.
     #[must_use]
     pub fn with_api(mut self, options: ApiOptions) -> Self {
         if let Some(lasting) = options.revocations {
@@ -355,8 +389,10 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self
     }
 
-    /// Enables [`EndpointHandle::revoke`] without the HTTP API. If you have the API, call
-    /// [`ApiOptions::with_revocations`] instead, which also explains `lasting`. Default: no revocations.
+    /// Enables [`EndpointHandle::revoke`] on an endpoint without the HTTP API. Revocations are disabled by default.
+    ///
+    /// If you use the HTTP API, call [`ApiOptions::with_revocations`] instead. See that method for how to choose
+    /// `lasting`.
     #[must_use]
     pub fn with_revocations(mut self, lasting: Duration) -> Self {
         // Put the history of revocations first, because the first matching pattern wins. Otherwise an application's
@@ -365,10 +401,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self
     }
 
-    /// Keeps the [revocations](ApiOptions::with_revocations) and the [online users](Self::with_online) in the file at
-    /// `path`, so that they survive a restart or a crash: see `docs/guide/state-file.md`. The server creates the file
-    /// and its directory when it first has something to store. The old and the new server of a deploy can use the file
-    /// at the same time. An endpoint with an [adapter](Self::with_adapter) ignores it, and relies on its broker.
+    /// Stores [revocations](ApiOptions::with_revocations) and [online users](Self::with_online) in the file at `path`,
+    /// so that they survive a restart or a crash.
     ///
     /// ```
     /// use wingbeat_channels::{Config, Endpoint};
@@ -376,7 +410,13 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// let endpoint = Endpoint::new(Config::new()).with_state_file("/var/lib/my-app/wingbeat.db");
     /// ```
     ///
-    /// The endpoint does not start if the file is damaged.
+    /// This method requires the `state-file` feature, which compiles SQLite.
+    ///
+    /// The server creates the file and its directory when it first has something to store. During a deploy, the old and
+    /// new servers can use the file at the same time. An endpoint with an [adapter](Self::with_adapter) ignores the
+    /// file and relies on its broker instead.
+    ///
+    /// The endpoint fails to start if the file is damaged. See `docs/guide/state-file.md` for how to recover.
     #[cfg(feature = "state-file")]
     #[must_use]
     pub fn with_state_file(mut self, path: impl Into<std::path::PathBuf>) -> Self {
@@ -384,9 +424,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self
     }
 
-    /// Connects this node to other nodes, so that broadcasts reach the subscribers on all of them. The adapter starts
-    /// with the endpoint, and shuts down when the last [`EndpointHandle`] is dropped. Every
-    /// [drain](Running::drain) or shutdown waits until the broker has the last broadcasts.
+    /// Connects this node to other nodes, so that broadcasts reach subscribers on all of them.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -395,8 +433,11 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// let endpoint = Endpoint::new(Config::new()).with_adapter(hub.node("one"));
     /// ```
     ///
+    /// The adapter starts with the endpoint and shuts down when the last [`EndpointHandle`] is dropped. A
+    /// [drain](Running::drain) or shutdown waits until the broker has received the node's last broadcasts.
+    ///
     /// # Panics
-    /// If there is an adapter already.
+    /// Panics if the endpoint already has an adapter.
     #[must_use]
     pub fn with_adapter(self, adapter: impl Adapter) -> Self {
         let cluster = self.shared.handle.pubsub().set_adapter(Box::new(adapter));
@@ -404,15 +445,16 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self
     }
 
-    /// Changes the transport's [`Server`], for example to mount raw handlers, loops or your own mounts.
+    /// Modifies the underlying [`Server`], for example to add raw handlers, loops or your own mounts.
     #[must_use]
     pub fn with_server(mut self, change: impl FnOnce(Server) -> Server) -> Self {
         self.server = change(self.server);
         self
     }
 
-    /// Reports the events of all sockets and channels to `observer`. There may be several observers. An endpoint
-    /// without observers spends no time on these reports.
+    /// Adds an observer, which receives the events of all sockets and channels.
+    ///
+    /// An endpoint can have several observers. If it has none, these events cost nothing.
     #[must_use]
     pub fn with_observer(mut self, observer: Arc<dyn Observer>) -> Self {
         self.observers.push(observer);
@@ -423,7 +465,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self.shared.handle.presence_service()
     }
 
-    /// A handle to the endpoint, for example for HTTP routes and background jobs.
+    /// Returns a handle for using the endpoint from other code, such as HTTP routes and background jobs.
     ///
     /// ```
     /// # use serde_json::json;

@@ -12,9 +12,7 @@ use crate::presence::{Listed, Presence, PresenceCount, Presences, ReplicationOpt
 
 /// The methods that configure presence.
 impl<A: Send + Sync + 'static> Endpoint<A> {
-    /// Sets how presence works in the topics that match `pattern`: an exact topic, or a prefix such as `chat:*`. The
-    /// first pattern that matches wins; all other topics use the default options. Often
-    /// [`PresenceOptions`](crate::PresenceOptions) are enough:
+    /// Configures presence for the topics that match `pattern`.
     ///
     /// ```
     /// use std::time::Duration;
@@ -26,8 +24,12 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     ///     .with_presence("chat:*", PresenceOptions::new().with_linger(Duration::from_secs(5)));
     /// ```
     ///
+    /// `pattern` is either an exact topic or a prefix such as `chat:*`. The first matching pattern applies, and topics
+    /// that match none use the default options. For most topics, you can pass
+    /// [`PresenceOptions`](crate::PresenceOptions) instead of implementing [`Presence`] yourself.
+    ///
     /// # Panics
-    /// If `pattern` has a star anywhere but at its end.
+    /// Panics if `pattern` has a `*` anywhere but at the end.
     #[must_use]
     #[track_caller]
     pub fn with_presence(self, pattern: &str, presence: impl Presence) -> Self {
@@ -35,10 +37,11 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self
     }
 
-    /// Calls `tracker` for every presence diff of the topics that match `pattern`. There may be several trackers.
+    /// Adds a tracker, which receives every presence diff in the topics that match `pattern`. An endpoint can have
+    /// several trackers.
     ///
     /// # Panics
-    /// If `pattern` has a star anywhere but at its end.
+    /// Panics if `pattern` has a `*` anywhere but at the end.
     #[must_use]
     #[track_caller]
     pub fn with_tracker(self, pattern: &str, tracker: impl Tracker) -> Self {
@@ -46,16 +49,24 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self
     }
 
-    /// Tells `reporter` when a user comes online or goes offline, once for all nodes. A user is online from the first
-    /// socket with that [id](crate::Socket::id), until no node has had one for `offline_after`. All nodes need this
-    /// call. The module [`online`](crate::online) has an example.
+    /// Calls `reporter` when a user comes online or goes offline. See the [`online`](crate::online) module for an
+    /// example.
     ///
-    /// The endpoint does not start if it has an adapter without [leases](crate::Adapter::leases). While the broker
-    /// refuses the first lease, as NATS does without JetStream, the node logs an error and is not
-    /// [ready](EndpointHandle::is_ready).
+    /// A user comes online when the first socket with their [ID](crate::Socket::id) connects. They go offline when they
+    /// have had no socket on any node for the grace period, `offline_after`. A socket isn't reported if it has no ID or
+    /// its ID is longer than 1,024 bytes.
+    ///
+    /// If you don't use a broker, also call `with_state_file`, so that reports continue after a restart.
+    ///
+    /// # Several nodes
+    /// Call this method on every node. One node sends the reports for the whole cluster.
+    ///
+    /// The endpoint fails to start if its adapter doesn't support [leases](crate::Adapter::leases). If the broker
+    /// rejects the node's first lease, as NATS does without JetStream, the node logs an error and isn't
+    /// [ready](EndpointHandle::is_ready) until it gets one.
     ///
     /// # Panics
-    /// If there is a reporter already.
+    /// Panics if the endpoint already has a reporter.
     #[must_use]
     #[track_caller]
     pub fn with_online(self, offline_after: Duration, reporter: impl Reporter) -> Self {
@@ -63,17 +74,21 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self
     }
 
-    /// Sets the number of shards that topics are divided into, each with its own lock. Default: 16. All nodes that an
-    /// [`Adapter`](crate::Adapter) connects must have the same number: a node ignores the presences of a node with
-    /// another number, and logs a warning.
+    /// Sets the number of shards that store presence lists. Each shard holds some of the topics and has its own lock.
+    /// Default: 16.
+    ///
+    /// All nodes connected by an [`Adapter`](crate::Adapter) must use the same number. A node ignores presences from
+    /// nodes with a different number and logs a warning.
     #[must_use]
     pub fn with_presence_shards(self, count: usize) -> Self {
         self.presences().set_shard_count(count);
         self
     }
 
-    /// Sets how nodes exchange their presences. Without an [`Adapter`](crate::Adapter) this has no effect and costs
-    /// nothing. If this is called twice, the first call counts.
+    /// Sets how nodes exchange their presences.
+    ///
+    /// Without an [`Adapter`](crate::Adapter), this setting has no effect and costs nothing. If you call this method
+    /// more than once, only the first call takes effect.
     #[must_use]
     pub fn with_presence_replication(mut self, options: ReplicationOptions) -> Self {
         match options.check() {
@@ -89,8 +104,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
 
 /// The methods that track and list presences.
 impl EndpointHandle {
-    /// Tracks `key` in `topic` until the returned [`Tracked`] is dropped. This is for presences that do not belong to a
-    /// channel. A key that is tracked twice is there twice, like a user with two devices.
+    /// Adds `key` to the presence list of `topic` until the returned [`Tracked`] is dropped.
     ///
     /// ```
     /// # use serde_json::json;
@@ -107,8 +121,12 @@ impl EndpointHandle {
     /// # }
     /// ```
     ///
+    /// Use this method for presences that don't belong to a channel. If you track a key twice, it has two presences,
+    /// like a user with two devices.
+    ///
     /// # Errors
-    /// As [`Context::track`](crate::Context::track), except for the errors that concern a channel.
+    /// Returns the same errors as [`Context::track`](crate::Context::track), except for those that only apply to a
+    /// channel.
     pub fn track(
         &self,
         topic: impl Into<Topic>,
@@ -118,7 +136,8 @@ impl EndpointHandle {
         self.presence_service().track(topic.into(), key, meta, None).map(|(tracked, _)| tracked)
     }
 
-    /// Lists the presences in `topic` on all nodes, with the data that [`fetch`](Presence::fetch) adds. Cancel-safe.
+    /// Returns the presences in `topic` across all nodes, including the data that [`fetch`](Presence::fetch) adds. This
+    /// method is cancel safe.
     ///
     /// ```
     /// # use serde_json::json;
@@ -136,12 +155,13 @@ impl EndpointHandle {
         self.presence_service().list(&topic.into()).await
     }
 
-    /// Finds one key in `topic`; `None` if it has no presence. Cancel-safe.
+    /// Returns the entry for `key` in the presence list of `topic`, or `None` if the key isn't listed. This method is
+    /// cancel safe.
     pub async fn presence(&self, topic: impl Into<Topic>, key: impl Display) -> Option<Listed> {
         self.presence_service().find(&topic.into(), &key.to_string()).await
     }
 
-    /// The number of presences in `topic`. This only reads a counter.
+    /// Returns the number of presences in `topic`. This is cheap, because it only reads a counter.
     pub fn presence_count(&self, topic: &str) -> PresenceCount {
         self.presence_service().count(topic)
     }

@@ -15,10 +15,7 @@ use crate::pubsub::NoSharedLog;
 
 /// The methods that start the endpoint.
 impl<A: Send + Sync + 'static> Endpoint<A> {
-    /// Listens, starts the workers, and returns. `app` handles all other HTTP requests, for example an axum router.
-    ///
-    /// Requests for sockets never reach `app`, so tower layers around it do not see them. If your layers must see them,
-    /// run your own axum server, and use [`attach`](Self::attach).
+    /// Starts listening and serving in the background, and returns a [`Running`] that controls the server.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -32,9 +29,13 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// # }
     /// ```
     ///
+    /// `app`, such as an axum router, handles all HTTP requests that aren't for the endpoint. Requests for sockets
+    /// never reach `app`, so its tower layers don't see them. If your layers need to see those requests, run your own
+    /// axum server and use [`attach`](Self::attach).
+    ///
     /// # Errors
-    /// The address is in use, the secret is too short, a path cannot be mounted, the adapter cannot start, or the
-    /// program is built with `panic = "abort"`.
+    /// Returns an error if the address is in use, the secret is too short, a path can't be mounted, the adapter can't
+    /// start, or the program was built with `panic = "abort"`.
     pub fn start<S, B>(mut self, app: S) -> Result<Running, Error>
     where
         S: HttpService<B>,
@@ -47,10 +48,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         Ok(running)
     }
 
-    /// Serves until Ctrl-C or SIGTERM. Then it [drains](Running::drain) for up to 30 s, which lets callbacks and
-    /// [tasks](crate::EndpointHandle::spawn) finish. A second signal cancels them. In both cases, the server may wait
-    /// 1 s more for the broker. To get the address or to choose the drain's time limit, use [`start`](Self::start) and
-    /// [`Running::drain_at_signal`].
+    /// Runs the server until it receives Ctrl-C or SIGTERM, and then shuts it down gracefully.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -62,8 +60,16 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// # }
     /// ```
     ///
+    /// After the signal, the server [drains](Running::drain) for up to 30 seconds so that callbacks and
+    /// [tasks](crate::EndpointHandle::spawn) can finish. A second signal cancels them. In either case, the server may
+    /// wait one more second for the broker.
+    ///
+    /// To get the server's address or change the drain's timeout, use [`start`](Self::start) and
+    /// [`Running::drain_at_signal`] instead.
+    ///
     /// # Errors
-    /// As [`start`](Self::start), or the operating system refuses a handler for the signals.
+    /// Returns the same errors as [`start`](Self::start). Also returns an error if the signal handlers can't be
+    /// installed.
     pub async fn serve_until_signal<S, B>(self, app: S) -> Result<(), Error>
     where
         S: HttpService<B>,
@@ -80,16 +86,21 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         Ok(())
     }
 
-    /// Starts the workers without a listener, for use in a hyper or tower server; see
-    /// [`Server::into_service`](wingbeat_transport::Server::into_service). With axum, use [`attach`](Self::attach). The
-    /// returned [`Running`] shuts the workers and their connections down.
+    /// Starts the workers without a listener, so that you can serve the endpoint from your own hyper or tower server.
     ///
-    /// Without a drain, the workers end with your tokio runtime, and rooms get 1 s to save. A result of
-    /// [`handle`](Self::handle) that outlives the runtime keeps them running, and so do its clones and subscriptions.
-    /// The handle that callbacks get from `cx.endpoint()` does not.
+    /// See [`Server::into_service`](wingbeat_transport::Server::into_service) for how to use the service. With axum,
+    /// use [`attach`](Self::attach) instead.
+    ///
+    /// # Shutdown
+    /// Use the returned [`Running`] to shut down the workers and their connections. If you don't drain, the workers
+    /// stop when your tokio runtime does, and rooms get one second to save.
+    ///
+    /// However, the workers keep running if a handle from [`handle`](Self::handle) outlives the runtime. The same goes
+    /// for that handle's clones and subscriptions, but not for the handle that callbacks get from `cx.endpoint()`.
     ///
     /// # Errors
-    /// The secret is too short, a path cannot be mounted, the adapter cannot start, or the build has `panic = "abort"`.
+    /// Returns an error if the secret is too short, a path can't be mounted, the adapter can't start, or the program
+    /// was built with `panic = "abort"`.
     pub fn into_service(mut self) -> Result<(Mounted, Running), Error> {
         let secret = self.prepare()?;
         let handle = self.shared.handle.clone();

@@ -13,7 +13,7 @@ use crate::worker::{TopicCount, post};
 
 /// The methods that list topics and clients.
 impl EndpointHandle {
-    /// Lists all topics of this node that have members or subscriptions, sorted by name. Cancel-safe.
+    /// Lists the topics that have members or subscriptions on this node, sorted by name. This method is cancel safe.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -27,21 +27,24 @@ impl EndpointHandle {
         self.pubsub().topics().await
     }
 
-    /// As [`list`](Self::list), for all nodes that answer within 2 s. Each node reports only its 10,000 topics with
-    /// the most members.
+    /// Like [`list`](Self::list), but includes every node that responds within 2 seconds. Each node reports only the
+    /// 10,000 topics that have the most members.
     pub async fn list_all_nodes(&self) -> Vec<TopicCount> {
         self.pubsub().topics_everywhere().await
     }
 
-    /// Lists all connected clients. This asks every worker, so use it to inspect the server, not in every request.
-    /// A worker whose inbox is full does not answer, so its clients are missing. Cancel-safe.
+    /// Lists the clients connected to this node.
+    ///
+    /// This method queries every worker, so use it to inspect the server rather than on every request. If a worker's
+    /// inbox is full, that worker's clients are missing from the list. This method is cancel safe.
     pub async fn list_sockets(&self) -> Vec<ListedSocket> {
         let Some(workers) = self.pubsub().workers() else { return Vec::new() };
         self.listing().ask(workers, None).await.into_iter().map(|(socket, _)| socket).collect()
     }
 
-    /// Lists the topics of one client with their state; `None` if the client is not connected, or its worker's inbox is
-    /// full. Cancel-safe.
+    /// Lists one client's topics and their status.
+    ///
+    /// Returns `None` if the client isn't connected or its worker's inbox is full. This method is cancel safe.
     pub async fn list_channels(&self, connection: ConnectionId) -> Option<Vec<ListedChannel>> {
         let listed = self.listing().ask(self.pubsub().workers()?, Some(connection)).await;
         listed.into_iter().next().map(|(_, channels)| channels)
@@ -52,19 +55,19 @@ impl EndpointHandle {
     }
 }
 
-/// A client that is connected.
+/// A connected client, as returned by [`EndpointHandle::list_sockets`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ListedSocket {
-    /// The id of its connection, for [`EndpointHandle::list_channels`].
+    /// The ID of the client's connection, which you can pass to [`EndpointHandle::list_channels`].
     pub connection: ConnectionId,
-    /// The type of the socket.
+    /// The name of the socket's type.
     pub socket: &'static str,
-    /// What [`Socket::id`](crate::Socket::id) returned.
+    /// The ID that [`Socket::id`](crate::Socket::id) returned.
     pub id: Option<String>,
-    /// How many topics the client has joined, or is joining.
+    /// The number of topics the client has joined or is joining.
     pub channels: usize,
-    /// The number of bytes in the connection's output. They wait because the client reads too slowly.
+    /// The number of bytes waiting to be sent to the client. Output builds up when a client reads too slowly.
     pub waiting_bytes: usize,
 }
 
@@ -82,7 +85,7 @@ pub struct ListedChannel {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ChannelStatus {
-    /// `join` is still running, or waits until the previous join of the topic has ended.
+    /// `join` is still running, or is waiting for the client's previous channel in this topic to end.
     Joining,
     /// The client has joined the topic.
     Joined,

@@ -36,8 +36,7 @@ pub(crate) struct EndpointState<A> {
     pub(crate) rate_limits: RateLimits,
 }
 
-/// A handle to the endpoint, for use in any task: it broadcasts, subscribes, disconnects clients and lists presences.
-/// Cloning is cheap, and a handle does not delay a shutdown. It can be the state of an axum router.
+/// A handle for broadcasting, subscribing, disconnecting clients and listing presences from any task.
 ///
 /// ```
 /// # use serde_json::json;
@@ -55,11 +54,18 @@ pub(crate) struct EndpointState<A> {
 /// let app: Router = Router::new().route("/announce", post(announce)).with_state(endpoint.handle());
 /// ```
 ///
-/// Broadcasts never wait. When the call returns, the message is in the inboxes of this node's workers and in the
-/// adapter's queue for other nodes. An error says which subscribers the message did not reach. Broadcasts that are made
-/// one after the other, for example under one mutex, reach all subscribers in this order, whichever threads make them.
+/// Get a handle from [`Endpoint::handle`](crate::Endpoint::handle). Handles are cheap to clone and don't delay a
+/// shutdown. You can use one as the state of an axum router, as the example does.
 ///
-/// The table [Ways to send](crate::Context#ways-to-send) compares its methods with those of channels and rooms.
+/// # Broadcasting
+/// Broadcasting never blocks. By the time the call returns, the message is queued for this node's workers and for the
+/// adapter, which sends it to other nodes. If the call fails, the error tells you which subscribers the message didn't
+/// reach.
+///
+/// If you send broadcasts one after another, for example while holding a mutex, all subscribers receive them in that
+/// order, even if they were sent from different threads.
+///
+/// See [Ways to send](crate::Context#ways-to-send) to compare these methods with those of channels and rooms.
 #[derive(Clone, Debug)]
 pub struct EndpointHandle {
     services: Arc<EndpointServices>,
@@ -108,19 +114,14 @@ impl EndpointHandle {
         self.pubsub().telemetry()
     }
 
-    /// The workers that run the connections. With [`Workers::handle`] you can send to a connection directly, without a
-    /// channel. `None` before the endpoint has started.
+    /// Returns the workers that run the connections, or `None` if the endpoint hasn't started.
+    ///
+    /// Use [`Workers::handle`] to send directly to a connection, without going through a channel.
     pub fn workers(&self) -> Option<&Workers> {
         self.hold.as_ref().and_then(|hold| hold.get()).or_else(|| self.pubsub().workers())
     }
 
-    /// Starts a task that a [drain](crate::Running::drain) or shutdown waits for, such as a write to a database. If the
-    /// drain or shutdown times out, the server cancels the task at its `await`, and logs how many tasks it has
-    /// cancelled.
-    ///
-    /// The task runs on the caller's tokio runtime, or on a worker if the caller has none. It does not begin before the
-    /// endpoint has started. A task that loops must end when [`Workers::closed`] returns; otherwise every drain lasts
-    /// until its timeout.
+    /// Spawns a task that a [drain](crate::Running::drain) or shutdown waits for, such as a database write.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -129,11 +130,18 @@ impl EndpointHandle {
     /// endpoint.spawn(async move { save_to_database(text).await });
     /// # }
     /// ```
+    ///
+    /// The task runs on the caller's tokio runtime, or on a worker if the caller has no runtime. It doesn't start until
+    /// the endpoint has started.
+    ///
+    /// If a drain or shutdown times out, the server cancels the remaining tasks at their current `await` and logs how
+    /// many it canceled. A task that runs in a loop must exit when [`Workers::closed`] returns. Otherwise, every drain
+    /// lasts until its timeout.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.services.tasks.spawn(task, self.pubsub());
     }
 
-    /// Statistics of the endpoint's sockets and channels.
+    /// Returns statistics for the endpoint's sockets and channels.
     pub fn stats(&self) -> ChannelStats {
         self.telemetry().stats()
     }
@@ -194,7 +202,7 @@ impl EndpointHandle {
         &self.services.presence
     }
 
-    /// Signs and verifies tokens with the endpoint's secret.
+    /// Returns the [`Tokens`] that sign and verify tokens with the endpoint's secret.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -207,17 +215,12 @@ impl EndpointHandle {
         &self.services.tokens
     }
 
-    /// The name of this node, as the adapter knows it. Without an adapter it is random.
+    /// Returns this node's name, which comes from the adapter. Without an adapter, the name is random.
     pub fn node_name(&self) -> &str {
         self.pubsub().node_name()
     }
 
-    /// Sends `event` to all channels and subscriptions of `topic`, on all nodes.
-    ///
-    /// Before the endpoint starts, a broadcast to a topic with [history](crate::Endpoint::with_history) waits for the
-    /// start. With an adapter, every broadcast before the start [fails](BroadcastError::NotStarted). During a drain,
-    /// broadcasts work until the last connection and the last [task](Self::spawn) have ended. Then they
-    /// [fail](BroadcastError::ShuttingDown).
+    /// Sends `event` to every channel and subscription in `topic`, on all nodes.
     ///
     /// ```
     /// # use serde_json::json;
@@ -230,10 +233,18 @@ impl EndpointHandle {
     /// # Ok::<_, Box<dyn std::error::Error>>(())
     /// ```
     ///
+    /// # During startup and shutdown
+    /// If the endpoint has an adapter, any broadcast sent before the endpoint starts
+    /// [fails](BroadcastError::NotStarted). Without an adapter, a broadcast to a topic with
+    /// [history](crate::Endpoint::with_history) is queued until the endpoint starts.
+    ///
+    /// During a drain, broadcasts keep working until the last connection and the last [task](Self::spawn) have ended.
+    /// After that, they [fail](BroadcastError::ShuttingDown).
+    ///
     /// # Errors
-    /// The event is [reserved](BroadcastError::Reserved), the payload is not an object, or it is too large for the
-    /// adapter: then nobody gets the broadcast. All other errors mean that some subscribers did not get it: see
-    /// [`BroadcastError`].
+    /// Returns an error if the event name is [reserved](BroadcastError::Reserved), the payload isn't an object, or the
+    /// message is too large for the adapter. In these cases, nobody receives the broadcast. Any other
+    /// [`BroadcastError`] means that at least some subscribers didn't receive it.
     pub fn broadcast(
         &self,
         topic: impl Into<Topic>,
@@ -243,18 +254,18 @@ impl EndpointHandle {
         self.pubsub().broadcast(&topic.into(), event, payload, None)
     }
 
-    /// As [`broadcast`](Self::broadcast), for a variant of an enum with `#[serde(tag = "event", content = "payload")]`.
+    /// Like [`broadcast`](Self::broadcast), but takes the event and payload from a variant of an enum with
+    /// `#[serde(tag = "event", content = "payload")]`.
     ///
     /// # Errors
-    /// As [`broadcast`](Self::broadcast), and if `event` is not such a variant.
+    /// Returns the same errors as [`broadcast`](Self::broadcast). Also returns an error if `event` isn't a variant of
+    /// such an enum.
     pub fn broadcast_event(&self, topic: impl Into<Topic>, event: impl serde::Serialize) -> Result<(), BroadcastError> {
         let event = wingbeat_phoenix::RawEvent::new(event).map_err(|error| BroadcastError::Payload(error.into()))?;
         self.broadcast(topic, &event.event, event.payload)
     }
 
-    /// As [`broadcast`](Self::broadcast), but also waits until the message can no longer be lost. This matters for
-    /// topics with [history](crate::Endpoint::with_history) on several nodes: it waits until the shared log has
-    /// confirmed the message.
+    /// Like [`broadcast`](Self::broadcast), but waits until the broker has stored the message.
     ///
     /// ```
     /// # use serde_json::json;
@@ -265,8 +276,14 @@ impl EndpointHandle {
     /// # }
     /// ```
     ///
+    /// Use this method for topics with [history](crate::Endpoint::with_history) when you run several nodes. `broadcast`
+    /// returns before the message reaches the broker's shared log, so the message can still be lost if the node
+    /// crashes.
+    ///
     /// # Errors
-    /// As [`broadcast`](Self::broadcast), and [`BroadcastError::Unconfirmed`] after 45 seconds.
+    /// Returns the same errors as [`broadcast`](Self::broadcast), or [`BroadcastError::Unconfirmed`] if the broker
+    /// hasn't confirmed the message after 45 seconds. The broker may have stored an unconfirmed message anyway, so a
+    /// retry can deliver it twice.
     pub async fn broadcast_confirmed(
         &self,
         topic: impl Into<Topic>,
@@ -276,17 +293,18 @@ impl EndpointHandle {
         self.pubsub().broadcast_confirmed(&topic.into(), event, payload).await
     }
 
-    /// Waits until the adapter has sent all broadcasts and subscriptions of this node. Stops waiting, with a warning,
-    /// if the broker confirms no broadcast for 5 seconds. A [drain](crate::Running::drain) or shutdown does this by
-    /// itself.
+    /// Waits until the adapter has sent all of this node's broadcasts and subscriptions to the broker.
+    ///
+    /// If the broker confirms no broadcast for 5 seconds, this method logs a warning and returns. A
+    /// [drain](crate::Running::drain) or shutdown flushes automatically.
     pub async fn flush(&self) {
         self.pubsub().flush().await;
     }
 
-    /// As [`broadcast`](Self::broadcast), but not to `from`: a `&Subscription` or a `&ChannelHandle`.
+    /// Like [`broadcast`](Self::broadcast), but skips `from`, which is either a `&Subscription` or a `&ChannelHandle`.
     ///
     /// # Errors
-    /// As [`broadcast`](Self::broadcast).
+    /// Returns the same errors as [`broadcast`](Self::broadcast).
     pub fn broadcast_from(
         &self,
         from: impl Into<SubscriberId>,
@@ -297,10 +315,10 @@ impl EndpointHandle {
         self.pubsub().broadcast(&topic.into(), event, payload, Some(from.into()))
     }
 
-    /// As [`broadcast`](Self::broadcast), but only on this node.
+    /// Like [`broadcast`](Self::broadcast), but only reaches subscribers on this node.
     ///
     /// # Errors
-    /// As [`broadcast`](Self::broadcast).
+    /// Returns the same errors as [`broadcast`](Self::broadcast).
     pub fn local_broadcast(
         &self,
         topic: impl Into<Topic>,
@@ -310,10 +328,10 @@ impl EndpointHandle {
         self.pubsub().local_broadcast(&topic.into(), event, payload, None)
     }
 
-    /// As [`broadcast_from`](Self::broadcast_from), but only on this node.
+    /// Like [`broadcast_from`](Self::broadcast_from), but only reaches subscribers on this node.
     ///
     /// # Errors
-    /// As [`broadcast`](Self::broadcast).
+    /// Returns the same errors as [`broadcast`](Self::broadcast).
     pub fn local_broadcast_from(
         &self,
         from: impl Into<SubscriberId>,
@@ -324,12 +342,14 @@ impl EndpointHandle {
         self.pubsub().local_broadcast(&topic.into(), event, payload, Some(from.into()))
     }
 
-    /// As [`local_broadcast`](Self::local_broadcast), but a subscription with metadata of the type `M` gets it only if
-    /// `wants` returns true; see [`subscribe_with`](Self::subscribe_with). Channels and all other subscriptions get it
-    /// in any case. This works only on one node, because a closure cannot be sent to others.
+    /// Like [`local_broadcast`](Self::local_broadcast), but filters subscriptions by their metadata.
+    ///
+    /// A subscription that has [metadata](Self::subscribe_with) of type `M` receives the broadcast only if `wants`
+    /// returns `true`. Channels and all other subscriptions always receive it. The broadcast stays on this node,
+    /// because a closure can't be sent to other nodes.
     ///
     /// # Errors
-    /// As [`broadcast`](Self::broadcast).
+    /// Returns the same errors as [`broadcast`](Self::broadcast).
     pub fn local_broadcast_to<M: Send + Sync + 'static>(
         &self,
         topic: impl Into<Topic>,
@@ -342,11 +362,12 @@ impl EndpointHandle {
         })
     }
 
-    /// As [`broadcast`](Self::broadcast), but only on the node with this name. If there is no such node, nobody gets
-    /// it, and this is no error.
+    /// Like [`broadcast`](Self::broadcast), but only reaches subscribers on the named node.
+    ///
+    /// If no node has that name, the call succeeds and nobody receives the broadcast.
     ///
     /// # Errors
-    /// As [`broadcast`](Self::broadcast).
+    /// Returns the same errors as [`broadcast`](Self::broadcast).
     pub fn direct_broadcast(
         &self,
         node: &str,
@@ -357,11 +378,7 @@ impl EndpointHandle {
         self.pubsub().direct_broadcast(node, &topic.into(), event, payload)
     }
 
-    /// Subscribes to `topic` until the returned [`Subscription`] is dropped. Subscriptions are independent: two to the
-    /// same topic both get every message. If the adapter routes by topic, broadcasts of other nodes arrive once the
-    /// broker has the subscription; [`flush`](Self::flush) waits for that. Later broadcasts of this node also wait
-    /// until the broker has the subscription. If another node answers one of them with a broadcast to `topic`, the
-    /// subscription therefore gets that answer.
+    /// Subscribes to the broadcasts in `topic` until the returned [`Subscription`] is dropped.
     ///
     /// ```
     /// # use serde_json::json;
@@ -375,51 +392,60 @@ impl EndpointHandle {
     /// # Ok(())
     /// # }
     /// ```
+    ///
+    /// Subscriptions are independent, so two subscriptions to the same topic both receive every message.
+    ///
+    /// # Routing by topic
+    /// If the adapter routes by topic, broadcasts from other nodes start arriving once the broker has registered the
+    /// subscription. To wait for that, call [`flush`](Self::flush).
+    ///
+    /// Broadcasts that this node sends after subscribing are held back until then. So if another node responds to one
+    /// of them by broadcasting to `topic`, the subscription receives the response.
     #[must_use = "dropping a subscription ends it"]
     pub fn subscribe(&self, topic: impl Into<Topic>) -> Subscription {
         self.pubsub().subscribe(topic.into(), None).with_hold(self.hold.clone())
     }
 
-    /// As [`subscribe`](Self::subscribe), with metadata that [`local_broadcast_to`](Self::local_broadcast_to) can
-    /// filter by.
+    /// Like [`subscribe`](Self::subscribe), but attaches metadata that [`local_broadcast_to`](Self::local_broadcast_to)
+    /// can filter on.
     #[must_use = "dropping a subscription ends it"]
     pub fn subscribe_with<M: Send + Sync + 'static>(&self, topic: impl Into<Topic>, metadata: M) -> Subscription {
         self.pubsub().subscribe(topic.into(), Some(Box::new(metadata))).with_hold(self.hold.clone())
     }
 
-    /// Closes all connections whose [`Socket::id`](crate::Socket::id) is `id` with 1001, on all nodes. Clients then
-    /// reconnect and run through [`Socket::connect`](crate::Socket::connect) again.
-    ///
-    /// The disconnect takes effect at once, even if a slow client reads the Close much later. The client's channels and
-    /// presences end, and the server ignores its further messages. The client still gets the messages that were queued
-    /// for it.
-    ///
-    /// A presence that still lingers from an earlier connection stays until its time is up.
-    ///
-    /// A node that is cut off from the broker catches up when it returns. After more than five minutes, it makes all
-    /// its clients log in again. If middleware checks your logins, it must pass a [`LoginTime`](crate::LoginTime).
+    /// Closes every connection whose [`Socket::id`](crate::Socket::id) is `id`, on all nodes.
     ///
     /// ```
     /// # use wingbeat_channels::*;
     /// # fn example(endpoint: &EndpointHandle, user_id: u64) -> Result<(), Box<dyn std::error::Error>> {
-    /// // At a logout, once `Socket::connect` refuses the user's credentials:
+    /// // On logout, once `Socket::connect` rejects the user's credentials:
     /// endpoint.disconnect(&format!("users:{user_id}"))?;
     /// # Ok(())
     /// # }
     /// ```
     ///
+    /// The connections close with code 1001. Clients then reconnect, and [`Socket::connect`](crate::Socket::connect)
+    /// decides whether to accept them again.
+    ///
+    /// The disconnect takes effect immediately, even if a slow client doesn't read the Close frame until much later.
+    /// The client's channels and presences end, and the server ignores any further messages from it. The client still
+    /// receives the messages that were already queued for it. A presence that's lingering from an earlier connection
+    /// stays listed until it expires.
+    ///
+    /// If middleware checks your logins, it must pass a [`LoginTime`](crate::LoginTime).
+    ///
+    /// # Broker outages
+    /// A node that has lost its broker connection catches up on disconnects when it reconnects. If it was cut off for
+    /// more than five minutes, it makes all of its clients log in again instead.
+    ///
     /// # Errors
-    /// As [`broadcast`](Self::broadcast). After an error, some of the clients may still be connected.
+    /// Returns the same errors as [`broadcast`](Self::broadcast). After an error, some of the clients may still be
+    /// connected.
     pub fn disconnect(&self, id: &str) -> Result<(), BroadcastError> {
         self.pubsub().log_out(id.into())
     }
 
-    /// Removes all sockets whose [`Socket::id`](crate::Socket::id) is `id` from `topic`, on all nodes. `terminate` gets
-    /// [`Reason::Kicked`](crate::Reason), and the client gets `phx_close`, after which it does not rejoin by itself. If
-    /// the client still waits for the reply to its join, the server first refuses that join with the reason `kicked`.
-    ///
-    /// A kick is not a ban. To keep the client out, also refuse it in `join`. A kick does not end a
-    /// [subscription](crate::Context::subscribe) that another channel of the client has to `topic`.
+    /// Removes every socket whose [`Socket::id`](crate::Socket::id) is `id` from `topic`, on all nodes.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -429,14 +455,22 @@ impl EndpointHandle {
     /// # }
     /// ```
     ///
+    /// The channel's `terminate` callback receives [`Reason::Kicked`](crate::Reason). The client receives `phx_close`
+    /// and doesn't rejoin automatically. If the client is still waiting for the reply to its join, the server first
+    /// rejects the join with the reason `kicked`.
+    ///
+    /// A kick isn't a ban. To keep the client out, also reject it in `join`. If another of the client's channels has a
+    /// [subscription](crate::Context::subscribe) to `topic`, the kick doesn't end that subscription.
+    ///
     /// # Errors
-    /// As [`broadcast`](Self::broadcast). After an error, some of the clients may still be in the topic.
+    /// Returns the same errors as [`broadcast`](Self::broadcast). After an error, some of the clients may still be in
+    /// the topic.
     pub fn kick(&self, id: &str, topic: impl Into<Topic>) -> Result<(), BroadcastError> {
         self.pubsub().kick(&Topic::from(id), &topic.into())
     }
 
-    /// The messages in the [history](crate::Endpoint::with_history) of `topic`, oldest first. Empty if it has no
-    /// history.
+    /// Returns the messages in the [history](crate::Endpoint::with_history) of `topic`, oldest first. The list is empty
+    /// if the topic has no history.
     pub fn history(&self, topic: impl Into<Topic>) -> Vec<Broadcast> {
         let Some(histories) = self.pubsub().histories() else { return Vec::new() };
         let recent = histories.feed().recent(&topic.into(), now().instant);

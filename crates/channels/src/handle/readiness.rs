@@ -9,18 +9,7 @@ use super::EndpointHandle;
 
 /// The methods for health checks.
 impl EndpointHandle {
-    /// Whether a load balancer may send clients to this node. A node with an adapter becomes ready when it has:
-    ///
-    /// - connected to the broker, and learned the presences of the other nodes,
-    /// - read the recent messages of topics with [history](crate::Endpoint::with_history), and
-    /// - got its first lease, if it has rooms.
-    ///
-    /// With [online reports](crate::online), the node also needs a lease, and a copy of what other nodes have reported.
-    /// Every node also waits for the [checks of the application](crate::Endpoint::with_ready_check).
-    ///
-    /// The node then stays ready until it [drains](crate::Running::drain), even while its [broker is
-    /// unavailable](Self::is_broker_available). The only exception is the time in which it is not
-    /// [alive](Self::is_alive).
+    /// Returns `true` if this node is ready to receive clients from a load balancer.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -30,33 +19,49 @@ impl EndpointHandle {
     ///     if endpoint.is_ready() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
     /// }
     /// ```
+    ///
+    /// Every node waits for your [ready checks](crate::Endpoint::with_ready_check). A node with an adapter also waits
+    /// until it has:
+    ///
+    /// - connected to the broker and received the other nodes' presences
+    /// - read the recent messages of topics with [history](crate::Endpoint::with_history)
+    /// - acquired its first lease, if it has rooms
+    /// - acquired a lease and a copy of what other nodes have reported, if it has [online reports](crate::online)
+    ///
+    /// The node then stays ready until it [drains](crate::Running::drain), even if its
+    /// [broker becomes unavailable](Self::is_broker_available). The only exception is that a node isn't ready while
+    /// [`is_alive`](Self::is_alive) returns `false`.
     pub fn is_ready(&self) -> bool {
         let has_started = self.pubsub().cluster().is_none_or(|cluster| cluster.is_ready());
         let is_shutting_down = self.workers().is_some_and(Workers::is_shutting_down);
         has_started && self.ready_checks().have_succeeded() && !is_shutting_down && self.is_alive()
     }
 
-    /// Whether all workers make progress. This is `false` while a callback or a task has blocked a worker for 5 s or
-    /// more. Use it in a probe for liveness, because only a restart ends a deadlock. Unlike
-    /// [`is_ready`](Self::is_ready), it is `true` during the start and the drain.
+    /// Returns `true` if all workers are making progress, and `false` while a callback or task has been blocking a
+    /// worker for 5 seconds or more.
+    ///
+    /// Use this method in a liveness probe, because only a restart can end a deadlock. Unlike
+    /// [`is_ready`](Self::is_ready), it returns `true` during startup and during a drain.
     #[must_use]
     pub fn is_alive(&self) -> bool {
         !self.workers().is_some_and(Workers::is_any_stuck)
     }
 
-    /// Waits until this node knows the recent messages of topics with [history](crate::Endpoint::with_history), and the
-    /// presences of other nodes. Returns at once if it has no shared log.
+    /// Waits until this node has received the recent messages of topics with [history](crate::Endpoint::with_history)
+    /// and the other nodes' presences. Returns immediately if the node has no shared log.
     pub async fn ready(&self) {
         if self.pubsub().ready().await {
             self.services.presence.greeted().await;
         }
     }
 
-    /// Whether broadcasts can reach other nodes at the moment. This is `false` while the adapter is disconnected. It is
-    /// also `false` while the broker refuses the shared log of [histories](crate::Endpoint::with_history), or the lease
-    /// for rooms or online reports. Without an adapter, it is `true`.
+    /// Returns `true` if broadcasts can currently reach other nodes, or if the endpoint has no adapter.
     ///
-    /// Use it for alerts, not for a load balancer: all nodes lose their broker at the same time.
+    /// Returns `false` while the adapter is disconnected. It also returns `false` while the broker rejects the shared
+    /// log for [histories](crate::Endpoint::with_history), or the lease for rooms or online reports.
+    ///
+    /// Use this method for alerts. Don't use it for a load balancer's health check, because all nodes lose their broker
+    /// at the same time.
     pub fn is_broker_available(&self) -> bool {
         self.pubsub().cluster().is_none_or(|cluster| cluster.is_broker_available())
     }

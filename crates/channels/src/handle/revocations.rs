@@ -16,22 +16,25 @@ use crate::token::TokenError;
 const READY_WITHIN: Duration = Duration::from_secs(3);
 
 impl EndpointHandle {
-    /// Checks that a token of the user `id` is not [revoked](crate::ApiOptions::with_revocations). Call it in
-    /// [`Socket::connect`](crate::Socket::connect), with the [id](crate::Socket::id) that the socket will have. It
-    /// waits only while the node reads the old entries of the shared log.
+    /// Checks that a token for the user `id` hasn't been [revoked](crate::ApiOptions::with_revocations).
+    ///
+    /// Call this method in [`Socket::connect`](crate::Socket::connect), with the [ID](crate::Socket::id) that the
+    /// socket will have and the time the token was issued. An `issued_at` of `None` counts as older than every
+    /// revocation, so for a session without a token, pass the time of the login.
+    ///
+    /// This method only waits while the node is reading the existing entries in the shared log.
     ///
     /// # Errors
-    /// `id` was revoked, and `issued_at` is earlier or `None`: the refusal has the reason `token is revoked`, and
-    /// [`Refusal::is_revoked`] returns `true`. If the token may have been signed just after the revocation, within the
-    /// same second, the refusal also says [when to try](Refusal::retry_after) a new one.
+    /// Returns a [`Refusal`] with one of these reasons:
     ///
-    /// Once the revocation has expired, the reason for an earlier `issued_at` is `token has expired`. The node keeps
-    /// only a summary of expired revocations, so after thousands of them, it also rejects some other users' tokens of
-    /// that age. `None` counts as older than every revocation, so for a session without a token, pass the time of the
-    /// login.
-    ///
-    /// If the endpoint has not started, or the node has not read the shared log within 3 s, the refusal is
-    /// [`unavailable`](Refusal::unavailable).
+    /// - `token is revoked`, if the user's tokens were revoked after `issued_at`. [`Refusal::is_revoked`] then returns
+    ///   `true`. If the token may have been signed just after the revocation, within the same second, the refusal also
+    ///   says [when to retry](Refusal::retry_after) with a new token.
+    /// - `token has expired`, if the token is older than a revocation that has since expired. A node keeps only a
+    ///   summary of expired revocations, so after thousands of them, it also rejects some other users' tokens of the
+    ///   same age.
+    /// - [`unavailable`](Refusal::unavailable), if the endpoint hasn't started or the node hasn't read the shared log
+    ///   within 3 seconds.
     pub async fn check_revocation(&self, id: &str, issued_at: Option<SystemTime>) -> Result<(), Refusal> {
         let unavailable =
             || Refusal::unavailable("not ready").with_retry_after(Duration::from_secs(1)).with_socket_id(id);

@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-/// How many broadcasts of a topic the server keeps, see [`Endpoint::with_history`](crate::Endpoint::with_history).
-///
-/// A client that reconnects gets all messages that it missed. If some of them are no longer kept, it is told that there
-/// is a gap.
+/// The limits on how many recent broadcasts the server stores for clients that were offline.
 ///
 /// ```
 /// use std::time::Duration;
@@ -13,6 +10,9 @@ use std::time::Duration;
 ///
 /// let history = History::new().with_max_messages(1_000).with_max_age(Duration::from_secs(60));
 /// ```
+///
+/// Pass a `History` to [`Endpoint::with_history`](crate::Endpoint::with_history). A client that reconnects then
+/// receives all the messages it missed. If the server has already dropped some of them, it reports a gap instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct History {
     pub(super) max_messages: usize,
@@ -33,7 +33,8 @@ pub(crate) enum HistoryKind {
 }
 
 impl History {
-    /// The default limits: 100 messages for each topic, for 5 minutes, and up to 64 MiB for all topics of the pattern.
+    /// Creates a history with the default limits: 100 messages per topic, kept for 5 minutes, and up to 64 MiB for all
+    /// topics that match the pattern.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -46,25 +47,28 @@ impl History {
         }
     }
 
-    /// Sets how many messages of one topic are kept. Default: 100. Beyond it the oldest of the topic is dropped.
+    /// Sets the maximum number of messages stored per topic. Default: 100.
+    ///
+    /// When a topic exceeds this limit, the server drops its oldest message.
     #[must_use]
     pub const fn with_max_messages(self, max_messages: usize) -> Self {
         Self { max_messages, ..self }
     }
 
-    /// Sets for how long messages are kept. Default: 5 minutes.
+    /// Sets how long the server keeps each message. Default: 5 minutes.
     #[must_use]
     pub const fn with_max_age(self, max_age: Duration) -> Self {
         Self { max_age, ..self }
     }
 
-    /// Sets how much memory the messages of all topics of the pattern may take on each node. Default: 64 MiB. Beyond it
-    /// the oldest messages are dropped, no matter of which topic.
+    /// Sets how much memory the history can use on each node, in bytes. Default: 64 MiB. Without a broker, the default
+    /// is capped at one-sixteenth of the server's memory.
     ///
-    /// Without a broker, the default is at most a sixteenth of the server's memory.
+    /// All topics that match the pattern share this limit. When the history is full, the server drops its oldest
+    /// messages, regardless of their topic.
     ///
-    /// The server remembers which topics have lost their last message, so that clients of other topics get no gap.
-    /// These records take up to an eighth of this limit.
+    /// The server records which topics have lost all of their messages, so that clients in other topics don't get a
+    /// gap. These records use up to one-eighth of the limit.
     #[must_use]
     pub const fn with_max_bytes(self, max_bytes: usize) -> Self {
         Self { max_bytes, has_default_size: false, ..self }
@@ -77,14 +81,17 @@ impl History {
         }
     }
 
-    /// Sets the events that are not kept, such as `typing`. Default: none. They are broadcast as in a topic without
-    /// history: a client that is away misses them, and they can overtake messages that are kept.
+    /// Excludes events from the history, so that frequent ones such as `typing` don't fill it. By default, no events
+    /// are excluded.
     ///
     /// ```
     /// # use wingbeat_channels::*;
     /// let history = History::new().without_events(&["typing"]);
     /// let endpoint = Endpoint::new(Config::new()).with_history("chat:*", history);
     /// ```
+    ///
+    /// Connected clients still receive these events, but a client that's offline misses them. An excluded event can
+    /// also overtake messages that are stored in the history.
     #[must_use]
     pub const fn without_events(self, events: &'static [&'static str]) -> Self {
         Self { without_events: events, ..self }

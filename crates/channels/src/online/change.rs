@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-/// A user has come online, or has gone offline.
+/// A report that a user has come online or gone offline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change(pub(super) ChangeRecord);
 
@@ -19,26 +19,27 @@ pub(super) struct ChangeRecord {
 }
 
 impl Change {
-    /// The [id](crate::Socket::id) of the user's sockets.
+    /// Returns the [ID](crate::Socket::id) of the user's sockets.
     pub fn id(&self) -> &str {
         &self.0.id
     }
 
-    /// Whether the user has come online. Otherwise the user has gone offline.
+    /// Returns `true` if the user came online, or `false` if they went offline.
     pub fn is_online(&self) -> bool {
         self.0.is_online
     }
 
-    /// When the reporting node queued the change. For a user who has gone offline, that is after the user has had no
-    /// socket for the time `offline_after`.
+    /// Returns the time at which the reporting node queued the change. For a user who went offline, this is after the
+    /// grace period (`offline_after`) ended.
     ///
-    /// Each change has a later time than the one before, unless the clock is more than a minute behind that one, or
-    /// all nodes have restarted in between.
+    /// Each change has a later time than the previous one, unless all nodes restarted in between or the node's clock is
+    /// more than a minute behind the previous change.
     pub fn time(&self) -> SystemTime {
         SystemTime::UNIX_EPOCH.checked_add(Duration::from_micros(self.0.micros)).unwrap_or(SystemTime::UNIX_EPOCH)
     }
 
-    /// Identifies the change, in ASCII letters and digits. Each retry has the same key, also on another node.
+    /// Returns a key that identifies this change and consists of ASCII letters and digits. The key stays the same
+    /// across retries, even on another node.
     pub fn key(&self) -> &str {
         &self.0.key
     }

@@ -1,8 +1,8 @@
-//! Reports when a user comes online or goes offline, once for all nodes.
+//! Reports when a user comes online or goes offline, across all nodes.
 //!
-//! A user is online while any node has a socket with that [id](crate::Socket::id). One node calls the [`Reporter`],
-//! and another continues when that node ends. A reload, a second tab and a rolling deploy report nothing.
-//! `docs/guide/failures.md` says what a crash, an outage and a restart of all nodes can lose or repeat.
+//! A user is online while any node has a socket with their [ID](crate::Socket::id). One node calls your [`Reporter`],
+//! and another takes over if that node stops. Page reloads, additional tabs and rolling deploys don't trigger reports.
+//! See `docs/guide/failures.md` for how a crash, an outage or a restart of all nodes can lose or repeat a report.
 //!
 //! ```
 //! use std::time::Duration;
@@ -56,30 +56,56 @@ pub(crate) use election::ELECTION_TOPIC_BYTES;
 pub(crate) use service::OnlineService;
 pub(crate) use sockets::OnlineSocket;
 
-/// Receives a report when a user comes online or goes offline
-/// ([`Endpoint::with_online`](crate::Endpoint::with_online)).
+/// Receives a report when a user comes online or goes offline.
+///
+/// Pass your reporter to [`Endpoint::with_online`](crate::Endpoint::with_online). See the
+/// [module documentation](crate::online) for an example.
+///
+/// # Retries
+/// When a report fails, the server retries it using exponential backoff with jitter, as described in [`Retry::new`].
+/// After 16 consecutive failures, the server sends reports less often until one succeeds.
+///
+/// # The queue
+/// Pending reports wait in a queue of up to 32 MiB, enough for about 120,000 changes if user IDs are short. The queue
+/// holds at most 16 changes per user and is smaller on a server with limited memory.
+///
+/// When the queue is full, the server logs a warning and stops adding changes until there's room. As a result, you
+/// might miss an entire period when a user was online or offline, but the server eventually reports each user's current
+/// state.
 pub trait Reporter: Send + Sync + 'static {
-    /// Reports one change, for example to a database or a webhook.
+    /// Reports one change, for example by writing it to a database or calling a webhook.
     ///
-    /// The changes of one user come in order, each after the one before has succeeded. Calls for different users run
-    /// at the same time, in a tokio runtime with IO and timers. They must not block its thread.
+    /// Each user's changes are reported in order, and the next one waits until the previous one has succeeded. Calls
+    /// for different users run concurrently on a tokio runtime with IO and timers enabled. They must not block the
+    /// runtime's thread.
     ///
-    /// A call is dropped at its `await` after 30 s, or when this node stops reporting. It is then repeated, and so is a
-    /// call that panics.
+    /// # Cancellation
+    /// The server cancels a call at its current `await` after 30 seconds, or when this node stops reporting. A call
+    /// that's canceled or that panics is retried.
+    ///
+    /// A canceled call may still take effect, even after newer changes have been reported. To avoid overwriting newer
+    /// data, store [`Change::time`] with the user's state, and ignore any change that's older than the one you have
+    /// stored.
     ///
     /// # Errors
-    /// Return [`Retry`] to get the same change again later. Retries never end, so return `Ok` to give a change up.
+    /// Return [`Retry`] to be called again later with the same change. There's no limit on retries, so return `Ok(())`
+    /// for a change that can never succeed.
     fn report(&self, change: &Change) -> impl Future<Output = Result<(), Retry>> + Send;
 
-    /// How many calls of `report` may run at a time, from 2 to 64. Default: 64. The result may change over time, so
-    /// that a reporter can reduce the load on a slow backend. Changes that wait because of this limit do not count as
-    /// failures.
+    /// Returns the maximum number of concurrent `report` calls, from 2 to 64. Default: 64.
+    ///
+    /// The value can change over time, so a reporter can reduce the load on a slow backend. Changes that wait because
+    /// of this limit don't count as failures.
+    ///
+    /// For example, the standalone server's webhook starts with four concurrent requests. If the backend keeps
+    /// connections alive and responds within 5 seconds, the webhook raises this limit, up to 64. It never lowers the
+    /// limit below two.
     fn max_calls(&self) -> usize {
         reporter::MAX_CALLS
     }
 }
 
-/// A report has failed, and must be repeated.
+/// The error that a [`Reporter`] returns to have a report retried.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, thiserror::Error)]
 #[error("the report has failed, and must be repeated")]
 pub struct Retry {
@@ -87,14 +113,15 @@ pub struct Retry {
 }
 
 impl Retry {
-    /// Retries after a random delay. Its upper bound is 1 s at first, and doubles up to 1 min.
+    /// Requests a retry after a random delay. The maximum delay starts at 1 second and doubles with each retry, up to 1
+    /// minute.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// As [`new`](Self::new), but this node waits at least for `delay`, as the HTTP header `Retry-After` asks. More
-    /// than an hour counts as an hour.
+    /// Like [`new`](Self::new), but this node waits at least `delay` before retrying. Use this to honor a `Retry-After`
+    /// header. The delay is capped at one hour.
     #[must_use]
     pub fn after(delay: Duration) -> Self {
         Self { after: delay.min(Duration::from_secs(3_600)) }

@@ -1,12 +1,12 @@
-//! PubSub: broadcasts to the members of a topic, on this node and on others.
+//! Broadcasts to the members of a topic, on this node and on others.
 //!
-//! Broadcasts that are made one after the other arrive in this order everywhere, whichever threads make them. On a
-//! topic with [history](crate::Endpoint::with_history), even concurrent ones have the same order on all workers and
-//! nodes.
+//! If you send broadcasts one after another, they arrive in that order everywhere, even if they were sent from
+//! different threads. In a topic with [history](crate::Endpoint::with_history), concurrent broadcasts also arrive in
+//! the same order on all workers and nodes.
 //!
-//! An [`Adapter`] carries broadcasts to other nodes as [`Envelope`]s. A node never waits for its adapter, and does no
-//! work for other nodes if it has no adapter. Other nodes get a broadcast even if a worker of the sending node has
-//! failed. Nobody gets a broadcast that is too large for an envelope.
+//! An [`Adapter`] carries broadcasts to other nodes as [`Envelope`]s. A node never waits for its adapter, and a node
+//! without an adapter does no work for other nodes. Other nodes receive a broadcast even if one of the sending node's
+//! workers has failed. If a broadcast is too large for an envelope, nobody receives it.
 
 // This folder only connects the modules `worker`, `cluster` and `history`, and chooses which of them get a broadcast.
 

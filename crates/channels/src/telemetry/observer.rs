@@ -15,59 +15,67 @@ use crate::params::Params;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 
-/// Gets the events of all sockets and channels of an endpoint; see
-/// [`Endpoint::with_observer`](crate::Endpoint::with_observer). The trait [`wingbeat_transport::observer::Observer`] is
-/// different: it gets the frames and the connections below the channels.
+/// Receives events from all of an endpoint's sockets and channels.
 ///
-/// Each callback runs where the event happens, usually on the thread of a worker, so it must not block. Copy the data
-/// that you want to keep. Secrets are not masked. If a callback panics, the server only logs an error.
+/// Add an observer with [`Endpoint::with_observer`](crate::Endpoint::with_observer). To observe the frames and
+/// connections underneath the channels, implement [`wingbeat_transport::observer::Observer`] instead.
+///
+/// Each callback runs on the thread where the event happens, which is usually a worker, so it must not block. Copy any
+/// data you want to keep. Secrets in the events aren't masked. If a callback panics, the server logs an error and
+/// continues.
 pub trait Observer: Send + Sync + 'static {
-    /// [`Socket::connect`](crate::Socket::connect) has ended.
+    /// Called after [`Socket::connect`](crate::Socket::connect) ends.
     fn handle_connect(&self, connect: &ObservedConnect<'_>) {
         let _ = connect;
     }
 
-    /// [`Channel::join`](crate::Channel::join) has ended.
+    /// Called after [`Channel::join`](crate::Channel::join) ends.
     fn handle_join(&self, join: &ObservedJoin<'_>) {
         let _ = join;
     }
 
-    /// [`Channel::handle_in`](crate::Channel::handle_in) has ended.
+    /// Called after [`Channel::handle_in`](crate::Channel::handle_in) ends.
     fn handle_push(&self, push: &ObservedPush<'_>) {
         let _ = push;
     }
 
-    /// A channel or an [`EndpointHandle`](crate::EndpointHandle) on this node broadcasts to `topic`. This includes
-    /// disconnects and kicks, but not broadcasts [to another node only](crate::EndpointHandle::direct_broadcast).
-    /// A broadcast is reported only on the node that makes it. This callback runs before the delivery, which may still
-    /// fail for some members.
+    /// Called when a channel or an [`EndpointHandle`](crate::EndpointHandle) on this node broadcasts to `topic`.
+    ///
+    /// This includes disconnects and kicks, but not broadcasts sent
+    /// [only to another node](crate::EndpointHandle::direct_broadcast). Only the sending node reports a broadcast. The
+    /// callback runs before delivery, which can still fail for some members.
     fn handle_broadcast(&self, topic: &Topic, event: &str, payload: &Payload) {
         let _ = (topic, event, payload);
     }
 
-    /// [`Channel::terminate`](crate::Channel::terminate) has ended, and the channel with it.
+    /// Called after [`Channel::terminate`](crate::Channel::terminate) ends, when the channel is gone.
     fn handle_terminate(&self, terminate: &ObservedTerminate<'_>) {
         let _ = terminate;
     }
 
-    /// A client has exceeded a rate limit, and was refused or [only counted](crate::RateLimits::with_dry_run).
+    /// Called when a client exceeds a rate limit, whether it was rejected or
+    /// [only counted](crate::RateLimits::with_dry_run).
     fn handle_limit(&self, limit: &ObservedLimit<'_>) {
         let _ = limit;
     }
 
-    /// `count` broadcasts to `topic` were dropped for a slow client since the last call. This callback runs when the
-    /// client reads again or has disconnected, but not if it has left the topic meanwhile.
-    /// [`ChannelStats::dropped`](crate::ChannelStats::dropped) counts all dropped broadcasts, without such a delay.
+    /// Called after the server has dropped broadcasts to `topic` for a slow client. `count` is the number dropped since
+    /// the previous call.
+    ///
+    /// The callback runs when the client resumes reading or disconnects. It doesn't run if the client has left the
+    /// topic in the meantime. For a count of all dropped broadcasts without this delay, see
+    /// [`ChannelStats::dropped`](crate::ChannelStats::dropped).
     fn handle_drop(&self, connection: ConnectionId, topic: &Topic, count: u64) {
         let _ = (connection, topic, count);
     }
 
-    /// A client has disconnected.
+    /// Called after a client disconnects.
     fn handle_disconnect(&self, connection: ConnectionId, closed: &Closed) {
         let _ = (connection, closed);
     }
 
-    /// A worker has closed a batch of a socket's connections because the server drains. `socket` is the socket's type.
+    /// Called during a drain, each time a worker has closed a batch of a socket's connections. `socket` is the name of
+    /// the socket's type.
     fn handle_drain(&self, socket: &'static str, round: &DrainRound) {
         let _ = (socket, round);
     }
@@ -79,13 +87,13 @@ pub trait Observer: Send + Sync + 'static {
 pub enum Verdict<'a> {
     /// The callback succeeded.
     Ok,
-    /// The client was refused.
+    /// The callback rejected the client.
     Refused(&'a Refusal),
-    /// The callback panicked, or was cancelled because an overloaded worker could not take its push.
+    /// The callback panicked, or was canceled because an overloaded worker couldn't accept its push.
     Crashed,
     /// The callback took longer than its timeout.
     TimedOut,
-    /// The callback was dropped before its end, because the client has left or disconnected.
+    /// The callback was canceled because the client left or disconnected.
     Abandoned,
 }
 
@@ -107,7 +115,7 @@ impl Verdict<'_> {
         if result.is_some() { Self::Ok } else { Self::Crashed }
     }
 
-    /// The name in the log, such as `timed_out`.
+    /// Returns the name used in the log, such as `timed_out`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Ok => "ok",
@@ -119,15 +127,15 @@ impl Verdict<'_> {
     }
 }
 
-/// A client that has tried to connect.
+/// A client's attempt to connect.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ObservedConnect<'a> {
-    /// The type of the socket.
+    /// The name of the socket's type.
     pub socket: &'static str,
-    /// `websocket`, `longpoll` or `sse`.
+    /// The transport that the client used: `websocket`, `longpoll` or `sse`.
     pub transport: &'static str,
-    /// The protocol version that the client requested; `1.0.0` if it sent none.
+    /// The protocol version that the client requested, or `1.0.0` if it didn't specify one.
     pub vsn: &'a str,
     /// The serializer for this version.
     pub serializer: &'a str,
@@ -139,13 +147,13 @@ pub struct ObservedConnect<'a> {
     pub result: Verdict<'a>,
 }
 
-/// A client that has tried to join a topic.
+/// A client's attempt to join a topic.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct ObservedJoin<'a> {
     /// The client's connection.
     pub connection: ConnectionId,
-    /// The type of the channel.
+    /// The name of the channel's type.
     pub channel: &'static str,
     /// The topic.
     pub topic: &'a Topic,
@@ -163,7 +171,7 @@ pub struct ObservedJoin<'a> {
 pub struct ObservedTerminate<'a> {
     /// The client's connection.
     pub connection: ConnectionId,
-    /// The type of the channel.
+    /// The name of the channel's type.
     pub channel: &'static str,
     /// The topic.
     pub topic: &'a Topic,
@@ -171,7 +179,7 @@ pub struct ObservedTerminate<'a> {
     pub reason: &'a Reason,
     /// How long `terminate` took.
     pub duration: Duration,
-    /// How `terminate` ended; `Abandoned` if it took longer than
+    /// How `terminate` ended. This is `Abandoned` if it took longer than
     /// [`MountOptions::shutdown_grace`](crate::MountOptions::shutdown_grace).
     pub result: Verdict<'a>,
 }
@@ -180,15 +188,15 @@ pub struct ObservedTerminate<'a> {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ObservedLimit<'a> {
-    /// The client's connection; `None` if it is not open yet.
+    /// The client's connection, or `None` if it isn't open yet.
     pub connection: Option<ConnectionId>,
     /// The limit that the client has exceeded.
     pub limit: Limit,
-    /// The topic, as the client wrote it.
+    /// The topic, exactly as the client sent it.
     pub topic: Option<&'a str>,
-    /// The event, as the client wrote it.
+    /// The event, exactly as the client sent it.
     pub event: Option<&'a str>,
-    /// Whether the client was only counted, not refused.
+    /// Whether this was a dry run, in which the client was counted but not rejected.
     pub is_dry: bool,
 }
 
@@ -198,7 +206,7 @@ pub struct ObservedLimit<'a> {
 pub struct ObservedPush<'a> {
     /// The client's connection.
     pub connection: ConnectionId,
-    /// The type of the channel.
+    /// The name of the channel's type.
     pub channel: &'static str,
     /// The topic.
     pub topic: &'a Topic,

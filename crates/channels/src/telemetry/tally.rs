@@ -53,7 +53,7 @@ macro_rules! figures {
             }
         }
 
-        /// Statistics of an endpoint's sockets and channels since it started. For those of connections, see
+        /// Statistics for an endpoint's sockets and channels since the endpoint started. For connection statistics, see
         /// [`Stats`](wingbeat_transport::observer::Stats).
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
         #[non_exhaustive]

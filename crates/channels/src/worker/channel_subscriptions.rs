@@ -11,14 +11,14 @@ use super::event::WorkerEvent;
 use super::local::LocalDelivery;
 use crate::delivery::{BrokerSubscription, Interest, MemberId, TopicBroker};
 
-/// A channel cannot subscribe to one more topic.
+/// The error returned when a channel can't subscribe to a topic.
 #[derive(Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SubscribeError {
-    /// The channel has its [maximum of subscriptions](crate::MountOptions::with_max_subscriptions).
+    /// The channel has reached its [subscription limit](crate::MountOptions::with_max_subscriptions).
     #[error("a channel may have {0} subscriptions, and has them already")]
     TooMany(usize),
-    /// The worker has ended, or its inbox is full.
+    /// The worker has stopped, or its inbox is full.
     #[error("the worker takes no subscription: {0}")]
     Worker(#[from] SendError),
 }

@@ -12,15 +12,15 @@ use super::local::LocalDelivery;
 use super::post;
 use crate::delivery::WorkerSet;
 
-/// The number of members and subscriptions of a topic.
+/// The number of members and subscriptions in a topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TopicCount {
-    /// The topic, or the id of a socket.
+    /// The topic, or a socket's ID.
     pub topic: Topic,
-    /// The number of joined channels, or of sockets with this id.
+    /// The number of joined channels, or the number of sockets with this ID.
     pub members: usize,
-    /// The number of [`Subscription`](crate::Subscription)s, and of subscriptions by channels that have joined another
-    /// topic.
+    /// The number of [`Subscription`](crate::Subscription)s, plus subscriptions made by channels that have joined a
+    /// different topic.
     pub subscriptions: usize,
 }
 

@@ -21,7 +21,7 @@ use super::leases::Leases;
 use super::shared_log::SharedLog;
 use crate::history::LogLimits;
 
-/// Connects endpoints of one process. Each gets a [`node`](Self::node) as its adapter.
+/// An in-memory broker that connects endpoints in the same process.
 ///
 /// ```
 /// use wingbeat_channels::pubsub::Hub;
@@ -31,6 +31,8 @@ use crate::history::LogLimits;
 /// let one = Endpoint::new(Config::new()).with_adapter(hub.node("one"));
 /// let other = Endpoint::new(Config::new()).with_adapter(hub.node("other"));
 /// ```
+///
+/// Give each endpoint its own [`node`](Self::node) as its adapter.
 #[derive(Clone, Debug, Default)]
 pub struct Hub {
     nodes: Arc<RwLock<HubInbounds>>,
@@ -48,26 +50,27 @@ impl fmt::Debug for HubInbounds {
 }
 
 impl Hub {
-    /// A hub without nodes.
+    /// Creates a hub with no nodes.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The adapter of a node. It is connected from the start of its endpoint until it is shut down.
+    /// Returns the adapter for a node called `name`. The adapter is connected from the time its endpoint starts until
+    /// it's shut down.
     #[must_use]
     pub fn node(&self, name: &str) -> HubNode {
         HubNode { hub: self.clone(), name: name.into(), is_connected: Arc::default() }
     }
 
-    /// Forgets all leases and their topics, and begins a new [epoch](Leases::begin), as a broker does that has lost its
-    /// data. The nodes stay connected, and the shared log keeps its entries.
+    /// Simulates a broker that has lost its leases. The hub forgets all leases and their topics and starts a new
+    /// [epoch](Leases::begin). The nodes stay connected, and the shared log keeps its entries.
     pub fn lose_leases(&self) {
         self.owners.lock().begin_epoch();
     }
 }
 
-/// A node of a [`Hub`].
+/// The adapter that connects one node to a [`Hub`].
 #[derive(Clone, Debug)]
 pub struct HubNode {
     hub: Hub,

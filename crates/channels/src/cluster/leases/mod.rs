@@ -9,65 +9,74 @@ pub use lease::Lease;
 
 use super::adapter::{AdapterError, BoxFuture};
 
-/// The leases of all nodes, and the topics that they own, in a broker. A node renews one lease for its rooms, and one
-/// for [online reports](crate::online). It owns its topics for as long as their lease lasts, so a topic needs no renewal.
+/// The broker's record of each node's leases and the topics they own.
 ///
-/// The caller names each lease with a random number, and never begins it again after it has ended. Workers do not wait
-/// for these methods. An error means that the broker has not answered: the request may still take effect, even later.
-/// The caller has its own timeouts, and may drop any future.
+/// A node renews one lease for its rooms and another for [online reports](crate::online). It owns its topics for as
+/// long as their lease lasts, so individual topics don't need to be renewed.
+///
+/// The caller identifies each lease with a random number and never reuses a lease that has ended. Workers don't wait
+/// for these methods. The caller applies its own timeouts and may drop any of the returned futures.
+///
+/// An error means that the broker hasn't responded. The request may still take effect, even after the error.
 pub trait Leases: Send + Sync + 'static {
-    /// Begins `lease` for this node. The lease lasts at least for the duration that was passed to
-    /// [`Adapter::leases`](super::Adapter::leases), and ends soon after that. After an error, the caller may repeat the
-    /// call with the same lease.
+    /// Starts `lease` for this node and returns the broker's epoch.
     ///
-    /// Returns the epoch of the broker: a number that changes when the broker has lost its leases and owners, as in a
-    /// restart without its data. A node that sees a new epoch waits until all earlier leases have ended.
+    /// The lease must last for at least the duration passed to [`Adapter::leases`](super::Adapter::leases), and end
+    /// soon after that.
+    ///
+    /// The epoch is a number that changes whenever the broker loses its leases and owners, for example when it restarts
+    /// without its data. A node that sees a new epoch waits until all earlier leases have ended.
     ///
     /// # Errors
-    /// The broker is unreachable.
+    /// Returns an error if the broker is unreachable. The caller may then retry with the same lease.
     fn begin(&self, lease: u64) -> BoxFuture<'_, Result<u64, AdapterError>>;
 
-    /// Makes `lease` last for its whole duration from now. Returns `false` if it has ended, was begun in another
-    /// epoch, or has lost a topic that the broker had granted, as in a failover to a replica that was behind.
+    /// Extends `lease` by its full duration, counting from now.
+    ///
+    /// Returns `false` if the lease has ended or was started in another epoch. Also returns `false` if it has lost a
+    /// topic that the broker had granted, which can happen in a failover to a lagging replica.
     ///
     /// # Errors
-    /// The broker is unreachable.
+    /// Returns an error if the broker is unreachable.
     fn renew(&self, lease: u64) -> BoxFuture<'_, Result<bool, AdapterError>>;
 
-    /// Ends `lease` now, so that its topics have no owner.
+    /// Ends `lease` immediately, leaving its topics without an owner.
     ///
     /// # Errors
-    /// The broker is unreachable.
+    /// Returns an error if the broker is unreachable.
     fn end(&self, lease: u64) -> BoxFuture<'_, Result<(), AdapterError>>;
 
-    /// Gives `topic` to `lease`, unless it belongs to another lease that has not ended. Of several leases that claim a
-    /// topic at the same time, only one gets it. A topic is any text, and may be longer than the broker's keys.
+    /// Assigns `topic` to `lease`, unless the topic belongs to another lease that hasn't ended.
+    ///
+    /// If several leases claim a topic at the same time, only one gets it. A topic can be any string, and may be longer
+    /// than the broker allows for keys.
     ///
     /// # Errors
-    /// The broker is unreachable.
+    /// Returns an error if the broker is unreachable.
     fn claim<'a>(&'a self, lease: u64, topic: &'a str) -> BoxFuture<'a, Result<Claim, AdapterError>>;
 
-    /// Takes `topic` from its owner, if `generation` is still that of the last claim that was granted.
+    /// Removes `topic` from its owner, but only if `generation` matches the most recently granted claim.
     ///
     /// # Errors
-    /// The broker is unreachable.
+    /// Returns an error if the broker is unreachable.
     fn release<'a>(&'a self, topic: &'a str, generation: u64) -> BoxFuture<'a, Result<(), AdapterError>>;
 }
 
-/// The answer to [`Leases::claim`].
+/// The result of [`Leases::claim`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Claim {
     /// The lease owns the topic. Each granted claim has a new generation, even if the lease already owned the topic.
     Granted {
-        /// Greater than all earlier generations of the topic, also after a release, and after the broker has lost its
-        /// data. Applications store it, so it is near the broker's time, in microseconds since 1970.
+        /// A number greater than all of the topic's earlier generations, even after a release or after the broker has
+        /// lost its data. Applications store this number, so it should be close to the broker's time in microseconds
+        /// since 1970.
         generation: u64,
     },
     /// Another lease owns the topic.
     Held {
-        /// The name of the node that has begun that lease.
+        /// The name of the node that holds that lease.
         node: String,
     },
-    /// The lease that was passed to `claim` has ended, or was begun in another epoch: before the broker lost its data.
+    /// The lease passed to `claim` has ended, or it was started in an earlier epoch, before the broker lost its data.
     NoLease,
 }

@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-/// The offsets of the entries in a log. They start at 1 and have no gaps.
+/// The range of offsets in a log. Offsets start at 1 and have no gaps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogBounds {
     /// The offset of the oldest entry in the log. If the log is empty, the offset of the next entry.
     pub first: u64,
-    /// The newest entry that was ever appended, or 0.
+    /// The offset of the newest entry ever appended, or 0 if there has been none.
     pub last: u64,
 }
 
-/// An entry of a log.
+/// An entry in a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogEntry {
     /// The position in the log.
@@ -26,27 +26,27 @@ pub struct LogEntry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NewEntry {
-    /// The number by which the broker recognises a repeated append.
+    /// The ID that the broker uses to detect a duplicate append.
     pub id: u64,
     /// The bytes to append.
     pub entry: Bytes,
-    /// Whether only this node uses the id, and only until the entry is confirmed. If the first attempt succeeds, the
-    /// broker need not remember such an id.
+    /// Whether the ID is used only by this node, and only until the entry is confirmed. If the first attempt succeeds,
+    /// the broker doesn't need to remember a private ID.
     pub has_private_id: bool,
-    /// Whether the entry is no broadcast, but one that nodes need to keep the log usable, such as the checkpoint before
-    /// a [trim](crate::pubsub::SharedLog::trim). A full broker should accept such an entry if it can.
+    /// Whether nodes need this entry to keep the log usable. Such an entry isn't a broadcast: one example is the
+    /// checkpoint before a [trim](crate::pubsub::SharedLog::trim). A full broker should still accept it if possible.
     pub frees_space: bool,
 }
 
 impl NewEntry {
-    /// Creates an entry whose flags are `false`.
+    /// Creates an entry with both flags set to `false`.
     #[must_use]
     pub const fn new(id: u64, entry: Bytes) -> Self {
         Self { id, entry, has_private_id: false, frees_space: false }
     }
 }
 
-/// How much a broker can store. `None` means that there is no limit, or that the adapter does not know it.
+/// How much a broker can store. A field is `None` if there's no limit or the adapter doesn't know it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LogCapacity {
@@ -58,21 +58,21 @@ pub struct LogCapacity {
     pub entry_bytes: Option<usize>,
 }
 
-/// How much of a log a broker has to keep. The limits do not include the broker's own overhead.
+/// How much of a log the broker must keep. The limits don't include the broker's own overhead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LogLimits {
-    /// For how long entries are kept.
+    /// How long to keep each entry.
     pub max_age: Duration,
-    /// The size of all entries, in bytes. Beyond it the broker drops the oldest ones.
+    /// The maximum total size of the entries, in bytes. Above this limit, the broker drops the oldest ones.
     pub max_bytes: usize,
-    /// The entries from this offset on may hold the last copy of a revocation. If the broker can, it keeps them even
-    /// beyond `max_bytes`. The offset changes often.
+    /// The offset from which entries may hold the last copy of a revocation. If possible, the broker keeps these
+    /// entries even when the log exceeds `max_bytes`. This offset changes often.
     pub keep_from: Option<u64>,
 }
 
 impl LogLimits {
-    /// Creates limits, which only tests of adapters need to do. An endpoint computes the limits from its histories.
+    /// Creates limits for testing an adapter. Outside of tests, the endpoint calculates the limits from its histories.
     #[must_use]
     pub const fn new(max_age: Duration, max_bytes: usize) -> Self {
         Self { max_age, max_bytes, keep_from: None }
