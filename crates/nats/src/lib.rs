@@ -75,49 +75,56 @@ const MAX_ENVELOPE_BYTES: usize = DEFAULT_MAX_ENVELOPE_BYTES - OVERHEAD_BYTES;
 /// # Ok::<_, Box<dyn std::error::Error>>(())
 /// ```
 ///
-/// It connects when the endpoint starts, which waits up to 5 s for the connection, and reconnects by itself. While NATS
-/// cannot be reached, the endpoint serves only its own clients, and broadcasts on topics without
-/// [history](wingbeat_channels::Endpoint::with_history) return an error.
+/// The adapter connects when the endpoint starts, and reconnects automatically. The endpoint waits up to 5 seconds for
+/// the first connection. While NATS is unreachable, the endpoint serves only its own clients, and broadcasts to topics
+/// without [history](wingbeat_channels::Endpoint::with_history) return an error.
 ///
 /// # Servers
-/// A node learns the other servers of a NATS cluster, and moves to one of them when its server fails, is silent for 5
-/// s, or enters lame duck mode. With TLS, it learns them reliably only from NATS 2.12 or later, and only if its URL has
-/// a host name that is in the certificates of all servers. The link to NATS must carry the largest broadcast within 5
-/// s: 2 Mbit/s for 1 MiB.
+/// A node discovers the other servers in a NATS cluster. It moves to one of them if its current server fails, is silent
+/// for 5 seconds, or enters lame duck mode. With TLS, discovery is reliable only on NATS 2.12 or later, and only if the
+/// hostname in the node's URL appears in every server's certificate.
 ///
-/// # The shared log of histories
-/// The first node creates the JetStream stream `wingbeat-CLUSTER`. Nodes set its `max_age` and `max_bytes` to what the
-/// histories need, and record both values in the stream's description. They also add
-/// [replicas](Self::with_log_replicas), and change no other setting.
+/// The network must be able to transfer your largest broadcast within 5 seconds. For a 1 MiB broadcast, that takes 2
+/// Mbit/s.
+///
+/// # The shared log
+/// The first node creates a JetStream stream named `wingbeat-CLUSTER` for histories. Nodes set the stream's `max_age`
+/// and `max_bytes` to fit the histories, and record both values in its description. They also add
+/// [replicas](Self::with_log_replicas), but don't change any other setting.
 ///
 /// You can change the stream with `nats stream edit`. Once you change `max_age`, `max_bytes` or the description, nodes
-/// stop updating these three. A node logs a warning if the stream keeps less than the histories need.
+/// stop updating all three. A node logs a warning if the stream keeps less than the histories need.
 ///
-/// If a NATS server freezes for over two minutes while it stores a message, it can store that message twice.
+/// If a NATS server freezes for more than two minutes while storing a message, it can store that message twice.
 ///
-/// # The leases of rooms
-/// The first node with rooms creates the stream `wingbeat_leases_CLUSTER` on disk, or in memory if a single server has
-/// no disk space for it. Nodes use an existing stream as it is, even one in memory.
+/// # Leases
+/// The first node with rooms creates a stream named `wingbeat_leases_CLUSTER`. The stream is stored on disk, unless you
+/// run a single server that has no disk space for it. In that case, it's stored in memory. Nodes never reconfigure an
+/// existing stream, even one that's in memory.
 ///
-/// To add replicas, raise [`with_log_replicas`](Self::with_log_replicas) and delete the stream. To choose other
-/// settings, create the stream yourself, with the subjects `wingbeat.CLUSTER.leases.>`, one message for each subject,
-/// `discard new` and no `max_age`.
+/// To add replicas, raise [`with_log_replicas`](Self::with_log_replicas) and delete the stream. To use other settings,
+/// create the stream yourself with the subjects `wingbeat.CLUSTER.leases.>`, one message per subject, `discard new` and
+/// no `max_age`.
 ///
-/// A node with rooms opens a second connection for the leases, so that no broadcast delays a renewal. If NATS refuses
-/// it, for example because of `max_connections`, the node logs a warning and uses its first connection.
+/// A node with rooms opens a second connection for its leases, so that broadcasts can't delay a renewal. If NATS
+/// rejects that connection, for example because of `max_connections`, the node logs a warning and uses its first
+/// connection instead.
 ///
-/// The stream has a record for each node and for each room. Rooms cause this load:
+/// ## Load on NATS
+/// The stream holds one record per node and one per room. Rooms generate the following load:
 ///
-/// - A claim takes a write and a read, and one more read if the room had an owner before. It also writes the node's
-///   lease; concurrent claims share that write.
-/// - A release takes one write. The node removes the room's record 10 s later.
-/// - Each node scans the stream to remove the records of killed nodes. It reads 10 live records a second, and pauses
-///   for 10 min after each scan.
+/// - Claiming a room takes one write and one read, plus another read if the room had a previous owner. It also writes
+///   the node's lease, but concurrent claims share that write.
+/// - Releasing a room takes one write. The node removes the room's record 10 seconds later.
+/// - Each node scans the stream to remove the records of crashed nodes. It reads 10 live records per second and pauses
+///   for 10 minutes after each scan.
 ///
-/// All leases end when the stream is deleted or purged, or when the server of a stream in memory restarts. If NATS
-/// loses a node's last writes in a power failure, that node's lease ends at its next claim or renewal. Leases survive a
-/// reconnect, and a restart of a server with the stream on disk. With three replicas, they also survive the loss of one
-/// server.
+/// ## When leases are lost
+/// Leases survive a reconnect, and they survive a server restart if the stream is on disk. With three replicas, they
+/// also survive the loss of one server.
+///
+/// All leases end if the stream is deleted or purged, or if it's stored in memory and its server restarts. If NATS
+/// loses a node's latest writes in a power failure, that node's lease ends at its next claim or renewal.
 pub struct Nats {
     adapter: BrokerAdapter<Options>,
 }
@@ -139,12 +146,16 @@ impl fmt::Debug for Nats {
 }
 
 impl Nats {
-    /// Creates an adapter that connects to one of these servers when the endpoint starts. `servers` is a URL such as
-    /// `nats://10.0.0.5:4222`, or several, separated by commas. `tls://` requires TLS. A URL can contain a user and a
-    /// password, or only a token, before the host. Its query can have these parameters, which apply to all servers:
+    /// Creates an adapter that connects to one of `servers` when the endpoint starts.
     ///
-    /// - `handshake_first`: starts TLS before the server sends anything, for servers with the setting of this name.
-    /// - `domain=NAME`: keeps the shared log of histories, and the leases of rooms, in this JetStream domain.
+    /// `servers` is a URL such as `nats://10.0.0.5:4222`, or a comma-separated list of URLs. Use `tls://` to require
+    /// TLS. You can put a username and password, or just a token, before the host.
+    ///
+    /// A URL can have these query parameters, which apply to all servers:
+    ///
+    /// - `handshake_first` starts TLS before the server sends anything. Use it for servers that have the setting of the
+    ///   same name.
+    /// - `domain=NAME` stores the shared log and the leases in this JetStream domain.
     #[must_use]
     pub fn connect(servers: impl Into<String>) -> Self {
         let options = Options { servers: servers.into(), log_replicas: 1, ..Options::default() };
@@ -153,22 +164,24 @@ impl Nats {
         Self { adapter }
     }
 
-    /// Sets the name of the cluster: 1 to 64 ASCII letters, digits, `-` or `_`. Only nodes with the same cluster name
-    /// exchange broadcasts. Default: `default`.
+    /// Sets the cluster name. Default: `default`.
+    ///
+    /// Only nodes with the same cluster name exchange broadcasts. A name consists of 1 to 64 ASCII letters, digits, `-`
+    /// or `_`.
     #[must_use]
     pub fn with_cluster(mut self, name: impl Into<String>) -> Self {
         self.adapter.settings.cluster = name.into();
         self
     }
 
-    /// Sets the name of this node. Nodes that run at the same time must have different names. Default: a random name.
+    /// Sets this node's name. Nodes that run at the same time must have different names. Default: a random name.
     #[must_use]
     pub fn with_node_name(mut self, name: impl Into<String>) -> Self {
         self.adapter.settings.node = name.into();
         self
     }
 
-    /// Logs in with a user name and a password.
+    /// Logs in with a username and password.
     #[must_use]
     pub fn with_user(self, name: impl Into<String>, password: impl Into<String>) -> Self {
         self.change(|connect| connect.user_and_password(name.into(), password.into()))
@@ -180,7 +193,7 @@ impl Nats {
         self.change(|connect| connect.token(token.into()))
     }
 
-    /// Logs in with a credentials file of the tool `nsc`. The adapter reads the file at each attempt to connect.
+    /// Logs in with a credentials file created by `nsc`. The adapter rereads the file on every connection attempt.
     #[cfg(feature = "credentials")]
     #[must_use]
     pub fn with_credentials_file(mut self, path: impl Into<PathBuf>) -> Self {
@@ -188,47 +201,52 @@ impl Nats {
         self
     }
 
-    /// Trusts the certificate authorities in this PEM file instead of those of the system. Requires TLS.
+    /// Trusts the certificate authorities in this PEM file instead of the system's. Requires TLS.
     #[must_use]
     pub fn with_root_certificates(mut self, path: impl Into<PathBuf>) -> Self {
         self.adapter.broker.files.tls.policy = Policy::Private(path.into());
         self
     }
 
-    /// Accepts **every** certificate, and logs a warning at the start. Anyone between the node and the broker can then
-    /// read the password, and read and change all messages. It replaces the
-    /// [root certificates](Self::with_root_certificates). Requires TLS.
+    /// Accepts **any** server certificate, and logs a warning at startup. Requires TLS.
+    ///
+    /// Anyone between the node and the broker can then read the password, and read or modify all messages. This setting
+    /// overrides the [root certificates](Self::with_root_certificates).
     #[must_use]
     pub fn danger_accept_any_certificate(mut self) -> Self {
         self.adapter.broker.files.tls.policy = Policy::Unverified;
         self
     }
 
-    /// Authenticates with this client certificate and its key, both as PEM files. Requires TLS.
+    /// Authenticates with a client certificate and its key, both in PEM files. Requires TLS.
     ///
-    /// The adapter reads the files again for each connection, so a renewal needs no restart. While they are incomplete
-    /// or do not match, it logs a warning and keeps the previous pair.
+    /// The adapter rereads the files for each connection, so you can renew the certificate without a restart. If the
+    /// files are incomplete or don't match, it logs a warning and keeps using the previous pair.
     #[must_use]
     pub fn with_client_certificate(mut self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
         self.adapter.broker.files.tls.client_certificate = Some(IdentityFiles::new(certificate.into(), key.into()));
         self
     }
 
-    /// Sets which nodes receive the broadcasts of a topic. Default: all nodes. With [`Routing::ByTopic`], a node
-    /// receives only the topics that it has members or subscribers for, and the first join of a topic waits for
-    /// NATS.
+    /// Sets which nodes receive a topic's broadcasts. Default: all nodes.
     ///
-    /// The subject of a topic is then `wingbeat.CLUSTER.topic.KEY`, where `KEY` is the first 16 hex digits of the
-    /// topic's SHA-256. Other servers of a NATS cluster learn of a subscription a moment later; a broadcast through
-    /// them can miss the new member until then.
+    /// With [`Routing::ByTopic`], a node receives broadcasts only for topics in which it has members or subscribers.
+    /// The first client to join a topic on a node has to wait for NATS to confirm the subscription.
     ///
-    /// Set `max_subscriptions` of NATS to at least the number of a node's topics plus 6. A node that reaches this limit
-    /// keeps its connection and its topics. It refuses joins of other topics with the reason `unavailable`, and logs an
-    /// error once a minute.
+    /// Each topic then uses the subject `wingbeat.CLUSTER.topic.KEY`, where `KEY` is the first 16 hex digits of the
+    /// topic's SHA-256 hash. In a NATS cluster, a new subscription takes a moment to reach the other servers. Until it
+    /// does, a new member can miss a broadcast published on one of them.
     ///
-    /// The node may still need a topic beyond the limit: for a task, or for members that joined before a reconnect. It
-    /// then tries to subscribe every second, and meanwhile the topic misses the broadcasts of other nodes. If a
-    /// permission is missing, the node logs an error and reconnects.
+    /// # Subscription limits
+    /// Set `max_subscriptions` in NATS to at least the number of topics on a node plus six. A node that reaches this
+    /// limit keeps its connection and its existing topics. It rejects joins to other topics with the reason
+    /// `unavailable` and logs an error once a minute.
+    ///
+    /// A node may still need a topic that exceeds the limit, either for a task or for members that joined before a
+    /// reconnect. It then retries the subscription every second, and the topic misses broadcasts from other nodes in
+    /// the meantime.
+    ///
+    /// If the node lacks permission to subscribe, it logs an error and reconnects.
     #[must_use]
     pub fn with_routing(mut self, routing: Routing) -> Self {
         self.adapter.settings.routing = routing;
@@ -251,35 +269,41 @@ impl Nats {
         })
     }
 
-    /// Limits the queue of broadcasts to NATS. Beyond either limit, a broadcast returns an error and reaches only this
-    /// node. Default: 65,536 broadcasts, and 64 MiB or less if the server is short of memory.
+    /// Sets the size of the outgoing queue to NATS. Default: 65,536 broadcasts and 64 MiB, or less on a server with
+    /// limited memory.
+    ///
+    /// If a broadcast would exceed either limit, it returns an error and reaches only this node. The default queue
+    /// reserves extra space for logouts and kicks, but a size that you set here is exact.
     #[must_use]
     pub fn with_max_queued(mut self, messages: usize, bytes: usize) -> Self {
         self.adapter.settings.queue = Some(QueueLimits { max_messages: messages, max_bytes: bytes });
         self
     }
 
-    /// Sets the maximum size of a broadcast, including its topic and event. A larger one returns an error and reaches
-    /// nobody. The limit must be the same on all nodes. A node lowers it to 4 KiB less than the `max_payload` of the
-    /// server or the account, if that is smaller. Default: 1,020 KiB.
+    /// Sets the maximum size of a broadcast in bytes, including its topic and event. Default: 1,020 KiB.
+    ///
+    /// A larger broadcast returns an error and reaches nobody. Use the same limit on every node. A node lowers the
+    /// limit if necessary, to stay 4 KiB below the server's or account's `max_payload`.
     #[must_use]
     pub fn with_max_envelope_bytes(mut self, bytes: usize) -> Self {
         self.adapter.settings.max_envelope_bytes = bytes;
         self
     }
 
-    /// Sets how long the endpoint waits for NATS when it starts. After that it serves without NATS: broadcasts reach
-    /// only this node until NATS is connected. Default: 5 s.
+    /// Sets how long the endpoint waits for NATS at startup. Default: 5 seconds.
+    ///
+    /// After that, the endpoint starts serving anyway, and broadcasts reach only this node until it connects to NATS.
     #[must_use]
     pub fn with_connect_timeout(mut self, timeout: Duration) -> Self {
         self.adapter.settings.connect_timeout = timeout;
         self
     }
 
-    /// Sets how many servers of a NATS cluster store the shared log of topics with
-    /// [history](wingbeat_channels::Endpoint::with_history). With 3, it survives the loss of one server. A node adds
-    /// replicas to a stream that has fewer, and removes none. The node that creates the stream for the leases of
-    /// rooms gives it as many replicas. Default: 1.
+    /// Sets how many servers in a NATS cluster store the shared log for topics with
+    /// [history](wingbeat_channels::Endpoint::with_history). Default: 1.
+    ///
+    /// With three replicas, the log survives the loss of one server. A node adds replicas to a stream that has too few,
+    /// but never removes any. The node that creates the lease stream gives it the same number of replicas.
     #[must_use]
     pub fn with_log_replicas(mut self, servers: usize) -> Self {
         self.adapter.broker.log_replicas = servers;

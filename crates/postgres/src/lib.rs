@@ -52,7 +52,8 @@ use crate::log::BrokerLog;
 use crate::schema::Schema;
 use crate::server::BrokerEngine;
 
-/// An [`Adapter`] that connects nodes through PostgreSQL 13 or later, directly or through a pooler such as PgBouncer.
+/// An [`Adapter`] that connects nodes through PostgreSQL 13 or later, either directly or through a pooler such as
+/// PgBouncer.
 ///
 /// ```no_run
 /// # use wingbeat_postgres::*;
@@ -62,12 +63,13 @@ use crate::server::BrokerEngine;
 /// # Ok::<_, Box<dyn std::error::Error>>(())
 /// ```
 ///
-/// It connects when the endpoint starts, which waits up to 5 s for the connection, and reconnects by itself. While
-/// PostgreSQL cannot be reached, the endpoint serves only its own clients, and broadcasts on topics without
-/// [history](wingbeat_channels::Endpoint::with_history) return an error.
+/// The adapter connects when the endpoint starts, and reconnects automatically. The endpoint waits up to 5 seconds for
+/// the first connection. While PostgreSQL is unreachable, the endpoint serves only its own clients, and broadcasts to
+/// topics without [history](wingbeat_channels::Endpoint::with_history) return an error.
 ///
-/// A node has two connections, and a third one if it has rooms. It creates or upgrades its [schema](Self::schema)
-/// if it may, and removes old rows. It needs no extension, no superuser and no logical replication.
+/// Each node opens two connections, plus a third if it has rooms or online reports. It creates or upgrades its
+/// [schema](Self::schema) if it has permission to, and deletes old rows. It doesn't need extensions, a superuser or
+/// logical replication.
 pub struct Postgres {
     adapter: BrokerAdapter<Options>,
 }
@@ -77,37 +79,44 @@ struct Options {
 }
 
 impl Postgres {
-    /// Creates an adapter that connects when the endpoint starts. It takes a connection string in either form of
-    /// `psql`:
+    /// Creates an adapter that connects to PostgreSQL when the endpoint starts.
+    ///
+    /// The connection string can be in either of the formats that `psql` accepts:
     ///
     /// - `postgres://shop:password@10.0.0.5,10.0.0.6/shop?sslmode=verify-full&sslrootcert=ca.pem`
     /// - `host=/run/postgresql dbname=shop`
     ///
-    /// It also takes the URLs of Ecto and SQLAlchemy, such as `ecto://shop@10.0.0.5/shop?pool_size=10`.
-    /// It accepts the schemes `ecto://`, `postgresql+DRIVER://` and `postgis://`, and the parameters `ssl` and
-    /// `socket_dir`. It ignores the options of pools and drivers, such as `pool_size`.
+    /// If you list several hosts, the adapter uses the first one that's a primary, so it follows a failover. If the
+    /// string is malformed, the endpoint fails to start.
     ///
-    /// With `ecto://`, `ssl=true` verifies the server's certificate. Add `sslrootcert=FILE` for your own authority, or
-    /// `sslmode=require` to skip the check. With other schemes, `ssl=true` means `sslmode=require`, as in `psql`. In
-    /// any other conflict, the node uses the stricter of `ssl` and `sslmode`.
+    /// # Ecto and SQLAlchemy URLs
+    /// You can also pass a URL such as `ecto://shop@10.0.0.5/shop?pool_size=10`. The adapter accepts the `ecto://`,
+    /// `postgresql+DRIVER://` and `postgis://` schemes and the `ssl` and `socket_dir` parameters. It ignores pool and
+    /// driver options, such as `pool_size`.
     ///
-    /// Of several hosts, the adapter uses the first that is a primary, so it follows a failover. If the string is
-    /// malformed, the endpoint does not start.
+    /// With `ecto://`, `ssl=true` verifies the server's certificate. Add `sslrootcert=FILE` to use your own certificate
+    /// authority, or `sslmode=require` to skip verification. With the other schemes, `ssl=true` means
+    /// `sslmode=require`, as it does in `psql`. If `ssl` and `sslmode` conflict in any other way, the stricter one
+    /// applies.
     #[must_use]
     pub fn connect(connection_string: impl Into<String>) -> Self {
         Self { adapter: BrokerAdapter::new(Options { connection_string: connection_string.into() }) }
     }
 
-    /// Sets the name of the cluster: 1 to 54 ASCII letters, digits, `-` or `_`. Only nodes with the same cluster name
-    /// exchange broadcasts. Default: `default`, which has the schema `wingbeat`. Each other cluster has a schema of its
-    /// own: applications reach the cluster `shop` with `wingbeat_shop.broadcast`.
+    /// Sets the cluster name. Default: `default`.
+    ///
+    /// Only nodes with the same cluster name exchange broadcasts. A name consists of 1 to 54 ASCII letters, digits, `-`
+    /// or `_`.
+    ///
+    /// Each cluster has its own schema. The default cluster uses `wingbeat`, and a cluster named `shop` uses
+    /// `wingbeat_shop`, so its applications call `wingbeat_shop.broadcast`.
     #[must_use]
     pub fn with_cluster(mut self, name: impl Into<String>) -> Self {
         self.adapter.settings.cluster = name.into();
         self
     }
 
-    /// Sets the name of this node. Nodes that run at the same time must have different names. Default: a random name.
+    /// Sets this node's name. Nodes that run at the same time must have different names. Default: a random name.
     #[must_use]
     pub fn with_node_name(mut self, name: impl Into<String>) -> Self {
         self.adapter.settings.node = name.into();
@@ -121,38 +130,41 @@ impl Postgres {
         Dialer::parse(&self.adapter.broker.connection_string)?.tls_policy()
     }
 
-    /// Limits the queue of broadcasts to PostgreSQL. Beyond either limit, a broadcast returns an error and reaches only
-    /// this node. Default: 65,536 broadcasts, and 64 MiB or less if the server is short of memory.
+    /// Sets the size of the outgoing queue to PostgreSQL. Default: 65,536 broadcasts and 64 MiB, or less on a server
+    /// with limited memory.
+    ///
+    /// If a broadcast would exceed either limit, it returns an error and reaches only this node. The default queue
+    /// reserves extra space for logouts and kicks, but a size that you set here is exact.
     #[must_use]
     pub fn with_max_queued(mut self, messages: usize, bytes: usize) -> Self {
         self.adapter.settings.queue = Some(QueueLimits { max_messages: messages, max_bytes: bytes });
         self
     }
 
-    /// Sets the maximum size of a broadcast, including its topic and event. A larger one returns an error and reaches
-    /// nobody. The limit must be the same on all nodes. Default: 1 MiB.
+    /// Sets the maximum size of a broadcast in bytes, including its topic and event. Default: 1 MiB.
     ///
-    /// The SQL function `wingbeat.broadcast` keeps its own limit of 1 MiB. A node reconnects if PostgreSQL takes more
-    /// than 5 s to store or return a broadcast.
+    /// A larger broadcast returns an error and reaches nobody. Use the same limit on every node.
+    ///
+    /// This setting doesn't change the 1 MiB limit of the `wingbeat.broadcast` SQL function. A node reconnects if
+    /// PostgreSQL takes more than 5 seconds to store or return a broadcast.
     #[must_use]
     pub fn with_max_envelope_bytes(mut self, bytes: usize) -> Self {
         self.adapter.settings.max_envelope_bytes = bytes;
         self
     }
 
-    /// Sets how long the endpoint waits for PostgreSQL when it starts. After that it serves without PostgreSQL:
-    /// broadcasts reach only this node until PostgreSQL is connected. Default: 5 s.
+    /// Sets how long the endpoint waits for PostgreSQL at startup. Default: 5 seconds.
     ///
-    /// The endpoint also stops waiting when the first attempt to connect fails. The parameter `connect_timeout` of the
-    /// connection string limits each attempt.
+    /// After that, or as soon as the first connection attempt fails, the endpoint starts serving anyway. Broadcasts
+    /// reach only this node until it connects to PostgreSQL. To limit each attempt, set `connect_timeout` in the
+    /// connection string.
     #[must_use]
     pub fn with_connect_timeout(mut self, timeout: Duration) -> Self {
         self.adapter.settings.connect_timeout = timeout;
         self
     }
 
-    /// The SQL that creates the schema of this cluster or upgrades an earlier version, for your own migrations. It is
-    /// one statement, and can run twice. `wingbeat postgres schema` prints the same. This does not connect.
+    /// Returns the SQL that creates or upgrades this cluster's schema, for use in your own migrations.
     ///
     /// ```
     /// # use wingbeat_postgres::*;
@@ -161,8 +173,11 @@ impl Postgres {
     /// # Ok::<_, Box<dyn std::error::Error>>(())
     /// ```
     ///
+    /// The SQL is a single statement and is safe to run more than once. This method doesn't connect to the database.
+    /// The `wingbeat postgres schema` command prints the same SQL.
+    ///
     /// # Errors
-    /// The name of the cluster is not valid.
+    /// Returns an error if the cluster name is invalid.
     pub fn schema(&self) -> Result<String, AdapterError> {
         Ok(Schema::of(&self.adapter.settings.cluster).map_err(AdapterError::Engine)?.sql())
     }

@@ -1,7 +1,7 @@
 //! Connects Wingbeat nodes through [Redis](https://redis.io) or [Valkey](https://valkey.io), so that broadcasts,
 //! presence, `disconnect` and `kick` reach every node.
 //!
-//! The nodes of a [`Phoenix`] application can also exchange broadcasts with them.
+//! Wingbeat nodes can also exchange broadcasts with a [`Phoenix`] application.
 //!
 //! ```no_run
 //! # use wingbeat_channels::{Config, Endpoint};
@@ -80,36 +80,39 @@ use crate::settings::ServerWarnings;
 /// # Ok::<_, Box<dyn std::error::Error>>(())
 /// ```
 ///
-/// It connects when the endpoint starts, which waits up to 5 s for the connection, and reconnects by itself. While
-/// Redis cannot be reached, the endpoint serves only its own clients, and broadcasts on topics without
-/// [history](wingbeat_channels::Endpoint::with_history) return an error.
+/// The adapter connects when the endpoint starts, and reconnects automatically. The endpoint waits up to 5 seconds for
+/// the first connection. While Redis is unreachable, the endpoint serves only its own clients, and broadcasts to topics
+/// without [history](wingbeat_channels::Endpoint::with_history) return an error.
 ///
 /// # Servers
-/// All nodes use one server, the primary. Each node checks every second whether its server is still the primary, and
-/// otherwise looks for the new one. Until all nodes have found it, broadcasts without history can be lost.
+/// All nodes use the Redis primary. Once a second, each node checks that its server is still the primary, and looks for
+/// the new one if it isn't. Until all nodes have found the new primary, broadcasts to topics without history can be
+/// lost.
 ///
-/// When a node connects, it logs a warning if Redis is older than 6.2, or has a `maxmemory-policy` that evicts keys.
-/// The link to Redis must carry the largest broadcast within 5 s: 2 Mbit/s for 1 MiB.
+/// When a node connects, it logs a warning if Redis is older than 6.2 or has a `maxmemory-policy` that evicts keys. The
+/// network must be able to transfer your largest broadcast within 5 seconds. For a 1 MiB broadcast, that takes 2
+/// Mbit/s.
 ///
-/// - **Sentinel:** the user, the password and TLS apply to the primary. A Sentinel must have no password, or the same
-///   user and password.
-/// - **Redis Cluster:** all keys are in one hash slot. While this slot moves to another server, topics with history and
-///   rooms wait.
-/// - **Database numbers** (`redis://10.0.0.5/3`) separate the applications that set no
-///   [cluster name](Self::with_cluster). Give all nodes of one cluster the same number, in each of their URLs.
-/// - **The command `INFO`** is needed only for the warnings of a node.
+/// - **Sentinel:** The username, password and TLS settings apply to the primary. Each Sentinel must either have no
+///   password or use the same username and password.
+/// - **Redis Cluster:** All keys are in one hash slot. While that slot is moving to another server, rooms and topics
+///   with history pause.
+/// - **Database numbers**, as in `redis://10.0.0.5/3`, separate applications that don't set a
+///   [cluster name](Self::with_cluster). Use the same number in every URL on every node of a cluster.
+/// - **The `INFO` command** is optional. Nodes use it for their warnings and to read Redis's memory limit.
 ///
-/// # The leases of rooms
-/// The hash `wingbeat:{CLUSTER}:leases` has a field for each node and for each room. A claim takes one round trip. To
-/// remove what killed nodes have left, each renewal checks about 200 fields. The leases have a connection of their own,
-/// so that no broadcast delays a renewal.
+/// # Leases
+/// The hash `wingbeat:{CLUSTER}:leases` holds one field per node and one per room. Claiming a room takes one round
+/// trip. Each renewal checks about 200 fields to remove those left by crashed nodes. Leases use their own connection,
+/// so that broadcasts can't delay a renewal.
 ///
-/// All leases end when Redis loses the hash: in a restart without its data, a flush or an eviction. If a restart or a
-/// failover loses only a node's last claims, that node's lease ends at its next claim or renewal. Leases survive any
-/// other restart or failover, and a move of the slot. They also work while Redis is at its `maxmemory`.
+/// All leases end if Redis loses the hash, whether through a restart without persistence, a flush or an eviction. If a
+/// restart or failover loses only a node's latest claims, that node's lease ends at its next claim or renewal. Leases
+/// survive all other restarts and failovers, as well as a move of the hash slot. They also keep working when Redis has
+/// reached its `maxmemory`.
 ///
-/// A network partition can give a room two owners. The old primary still renews the leases of the nodes on its side,
-/// while the new primary gives their rooms to other nodes.
+/// A network partition can give a room two owners. The old primary keeps renewing leases for the nodes on its side of
+/// the partition, while the new primary gives their rooms to other nodes.
 pub struct Redis {
     adapter: BrokerAdapter<Options>,
 }
@@ -131,42 +134,48 @@ impl fmt::Debug for Redis {
 }
 
 impl Redis {
-    /// Creates an adapter that connects when the endpoint starts. `servers` is a URL such as `redis://10.0.0.5:6379`,
-    /// or several, separated by commas. `rediss://` requires TLS. A URL can contain a user and a password before the
-    /// host. The adapter finds the primary, and follows a failover. The URLs name one of these:
+    /// Creates an adapter that connects to Redis when the endpoint starts.
     ///
-    /// - a primary and its replicas,
-    /// - Sentinels, with the name of the primary after one of them: `redis://10.0.0.5:26379?sentinel=mymaster`,
-    /// - one or more servers of a Redis Cluster.
+    /// `servers` is a URL such as `redis://10.0.0.5:6379`, or a comma-separated list of URLs. Use `rediss://` to
+    /// require TLS. You can put a username and password before the host.
+    ///
+    /// The adapter finds the primary and follows a failover. The URLs can list any one of the following:
+    ///
+    /// - a primary and its replicas
+    /// - Sentinels, with the primary's name after one of them, as in `redis://10.0.0.5:26379?sentinel=mymaster`
+    /// - one or more servers in a Redis Cluster
     #[must_use]
     pub fn connect(servers: impl Into<String>) -> Self {
         let options = Options { servers: servers.into(), ..Options::default() };
         Self { adapter: BrokerAdapter::new(options) }
     }
 
-    /// Sets the name of the cluster: 1 to 64 ASCII letters, digits, `-` or `_`. Only nodes with the same cluster name
-    /// exchange broadcasts. Default: `default`.
+    /// Sets the cluster name. Default: `default`.
+    ///
+    /// Only nodes with the same cluster name exchange broadcasts. A name consists of 1 to 64 ASCII letters, digits, `-`
+    /// or `_`.
     #[must_use]
     pub fn with_cluster(mut self, name: impl Into<String>) -> Self {
         self.adapter.settings.cluster = name.into();
         self
     }
 
-    /// Sets the name of this node. Nodes that run at the same time must have different names. Default: a random name.
+    /// Sets this node's name. Nodes that run at the same time must have different names. Default: a random name.
     #[must_use]
     pub fn with_node_name(mut self, name: impl Into<String>) -> Self {
         self.adapter.settings.node = name.into();
         self
     }
 
-    /// Logs in as this user of Redis's access control list. Default: the user in the URL, or else the user `default`.
+    /// Logs in as this user from Redis's access control list. By default, the adapter uses the user in the URL, or
+    /// `default` if the URL has none.
     #[must_use]
     pub fn with_user(mut self, name: impl Into<String>, password: impl Into<String>) -> Self {
         self.adapter.broker.user = Some((name.into(), password.into()));
         self
     }
 
-    /// Trusts the certificate authorities in this PEM file instead of those of the system. URLs must begin with
+    /// Trusts the certificate authorities in this PEM file instead of the system's. The URLs must start with
     /// `rediss://`.
     #[must_use]
     pub fn with_root_certificates(mut self, path: impl Into<PathBuf>) -> Self {
@@ -174,54 +183,62 @@ impl Redis {
         self
     }
 
-    /// Accepts **every** certificate, and logs a warning at the start. Anyone between the node and the broker can then
-    /// read the password, and read and change all messages. It replaces the
-    /// [root certificates](Self::with_root_certificates). URLs must begin with `rediss://`.
+    /// Accepts **any** server certificate, and logs a warning at startup. The URLs must start with `rediss://`.
     ///
-    /// `#insecure` at the end of a URL does the same for that server, and for those that it names.
+    /// Anyone between the node and the broker can then read the password, and read or modify all messages. This setting
+    /// overrides the [root certificates](Self::with_root_certificates).
+    ///
+    /// Adding `#insecure` to the end of a URL has the same effect for that server and for any servers it advertises.
     #[must_use]
     pub fn danger_accept_any_certificate(mut self) -> Self {
         self.adapter.broker.tls.policy = Policy::Unverified;
         self
     }
 
-    /// Authenticates with this client certificate and its key, both as PEM files. URLs must begin with `rediss://`.
+    /// Authenticates with a client certificate and its key, both in PEM files. The URLs must start with `rediss://`.
     ///
-    /// The adapter reads the files again for each connection, so a renewal needs no restart. While they are incomplete
-    /// or do not match, it logs a warning and keeps the previous pair.
+    /// The adapter rereads the files for each connection, so you can renew the certificate without a restart. If the
+    /// files are incomplete or don't match, it logs a warning and keeps using the previous pair.
     #[must_use]
     pub fn with_client_certificate(mut self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
         self.adapter.broker.tls.client_certificate = Some(IdentityFiles::new(certificate.into(), key.into()));
         self
     }
 
-    /// Sets which nodes receive the broadcasts of a topic. Default: all nodes. With [`Routing::ByTopic`], a node
-    /// receives only the topics that it has members or subscribers for, and the first join of a topic waits for
-    /// Redis. A Redis Cluster then needs version 7.0, and keeps the order of broadcasts only within each topic.
+    /// Sets which nodes receive a topic's broadcasts. Default: all nodes.
     ///
-    /// The channel of a topic is `wingbeat:{CLUSTER}:topic:KEY`, and in a Redis Cluster `wingbeat:CLUSTER:{GROUP}:KEY`.
-    /// `KEY` is the first 16 hex digits of the topic's SHA-256, and `GROUP` the first two. The cluster `default`
-    /// has `:dbNUMBER` after its name in any database but 0, as in `wingbeat:{default}:db3:topic:KEY`.
+    /// With [`Routing::ByTopic`], a node receives broadcasts only for topics in which it has members or subscribers.
+    /// The first client to join a topic on a node has to wait for Redis to confirm the subscription.
     ///
-    /// In a Redis Cluster, a topic's broadcasts and kicks have no fixed order relative to other messages. These are
-    /// other topics, `disconnect`, presence, `direct_broadcast`, rooms, and API batches with several topics. When the
-    /// slot of a topic moves, even in a planned failover, the topic can lose or repeat broadcasts for a moment. Nodes
-    /// keep using a server for about a second after it has lost its slots, so wait before you stop that server.
+    /// Each topic then uses the Redis channel `wingbeat:{CLUSTER}:topic:KEY`, or `wingbeat:CLUSTER:{GROUP}:KEY` in a
+    /// Redis Cluster. `KEY` is the first 16 hex digits of the topic's SHA-256 hash, and `GROUP` is the first two. In
+    /// any database other than 0, the `default` cluster has `:dbNUMBER` after its name, as in
+    /// `wingbeat:{default}:db3:topic:KEY`.
     ///
-    /// If the shard with the shared log and the leases fails, nodes treat all of Redis as unavailable. If another shard
-    /// fails, or is silent for 2 s, only its topics are affected. Their broadcasts return an error and reach only this
-    /// node, and their joins do not wait for Redis. The node subscribes to these topics again when the shard or its
-    /// replica is back.
+    /// # Message order in a Redis Cluster
+    /// Routing by topic in a Redis Cluster requires Redis 7.0 or later, and broadcasts stay in order only within each
+    /// topic. A topic's broadcasts and kicks can arrive in any order relative to other topics, `disconnect`, presence
+    /// updates, `direct_broadcast`, rooms, and API batches that cover several topics.
     ///
-    /// A silent shard delays all broadcasts and joins once, for up to 3 s. Set `cluster-require-full-coverage no`:
-    /// otherwise Redis itself stops all shards while one has no primary.
+    /// When a topic's hash slot moves, even in a planned failover, the topic can briefly lose or duplicate broadcasts.
+    /// Nodes keep using a server for about a second after it has lost its slots, so wait before you stop that server.
+    ///
+    /// # When a shard fails
+    /// If the shard that holds the shared log and the leases fails, nodes treat all of Redis as unavailable.
+    ///
+    /// If any other shard fails or is silent for 2 seconds, only its topics are affected. Broadcasts to those topics
+    /// return an error and reach only this node, and joins don't wait for Redis. The node resubscribes to the topics
+    /// when the shard or its replica is back. A silent shard also delays all broadcasts and joins once, for up to 3
+    /// seconds.
+    ///
+    /// Set `cluster-require-full-coverage no`. Otherwise, Redis stops all shards whenever one of them has no primary.
     #[must_use]
     pub fn with_routing(mut self, routing: Routing) -> Self {
         self.adapter.settings.routing = routing;
         self
     }
 
-    /// Also exchanges broadcasts and `disconnect` with the nodes of a [`Phoenix`] application on the same Redis.
+    /// Also exchanges broadcasts and `disconnect` with a [`Phoenix`] application that uses the same Redis server.
     #[must_use]
     pub fn with_phoenix(mut self, phoenix: Phoenix) -> Self {
         self.adapter.broker.phoenix = Some(phoenix);
@@ -237,24 +254,29 @@ impl Redis {
         Ok(policies.join("; "))
     }
 
-    /// Limits the queue of broadcasts to Redis. Beyond either limit, a broadcast returns an error and reaches only this
-    /// node. Default: 65,536 broadcasts, and 64 MiB or less if the server is short of memory.
+    /// Sets the size of the outgoing queue to Redis. Default: 65,536 broadcasts and 64 MiB, or less on a server with
+    /// limited memory.
+    ///
+    /// If a broadcast would exceed either limit, it returns an error and reaches only this node. The default queue
+    /// reserves extra space for logouts and kicks, but a size that you set here is exact.
     #[must_use]
     pub fn with_max_queued(mut self, messages: usize, bytes: usize) -> Self {
         self.adapter.settings.queue = Some(QueueLimits { max_messages: messages, max_bytes: bytes });
         self
     }
 
-    /// Sets the maximum size of a broadcast, including its topic and event. A larger one returns an error and reaches
-    /// nobody. The limit must be the same on all nodes. Default: 1 MiB.
+    /// Sets the maximum size of a broadcast in bytes, including its topic and event. Default: 1 MiB.
+    ///
+    /// A larger broadcast returns an error and reaches nobody. Use the same limit on every node.
     #[must_use]
     pub fn with_max_envelope_bytes(mut self, bytes: usize) -> Self {
         self.adapter.settings.max_envelope_bytes = bytes;
         self
     }
 
-    /// Sets how long the endpoint waits for Redis when it starts. After that it serves without Redis: broadcasts reach
-    /// only this node until Redis is connected. Default: 5 s.
+    /// Sets how long the endpoint waits for Redis at startup. Default: 5 seconds.
+    ///
+    /// After that, the endpoint starts serving anyway, and broadcasts reach only this node until it connects to Redis.
     #[must_use]
     pub fn with_connect_timeout(mut self, timeout: Duration) -> Self {
         self.adapter.settings.connect_timeout = timeout;

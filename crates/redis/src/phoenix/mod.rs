@@ -10,8 +10,7 @@ pub(crate) mod tracker;
 pub(crate) use bridge::PhoenixBridge;
 use format::StructFields;
 
-/// A Phoenix application whose PubSub uses `phoenix_pubsub_redis` 3. Its broadcasts and its `disconnect` reach the
-/// clients of this endpoint, and those of this endpoint reach its clients.
+/// Settings for exchanging broadcasts with a Phoenix application that uses version 3 of `phoenix_pubsub_redis`.
 ///
 /// ```no_run
 /// # use wingbeat_channels::{Config, Endpoint};
@@ -20,19 +19,35 @@ use format::StructFields;
 /// let endpoint = Endpoint::new(Config::new()).with_adapter(Redis::connect("redis://10.0.0.5").with_phoenix(phoenix));
 /// ```
 ///
-/// A packet from Phoenix may be four times as large as the [limit for a
-/// broadcast](crate::Redis::with_max_envelope_bytes), both before and after decompression. In both directions, a
-/// payload may nest 256 levels deep, and an integer may have 1,024 digits. The node drops broadcasts beyond these
-/// limits, [counts](wingbeat_channels::ChannelStats::phoenix_dropped) them, and logs each reason once a minute.
+/// Broadcasts and `disconnect` calls on either side reach the clients on both. Phoenix knows this node by the name
+/// `"wingbeat:CLUSTER:NODE"`, which you can pass to `direct_broadcast` as a string.
 ///
-/// The node also drops a broadcast from Phoenix if its field `topic` differs from the PubSub topic that it came on, or
-/// if a key of a map is not an atom, a string, a number, a date or a time of day.
+/// # Payloads from Phoenix
+/// Phoenix sends payloads through Redis as Erlang terms. The node converts each payload to the same JSON that Elixir's
+/// Jason library would produce, with dates, times and decimals as strings. It drops a broadcast in any of these cases:
 ///
-/// A broadcast of this node reaches only Wingbeat's clients if it has a float beyond 1.8e308, or if it is binary and its
-/// topic or event has over 255 bytes. The node repairs JSON that would crash Phoenix: it keeps only the last of two
-/// equal keys, and replaces an unpaired UTF-16 surrogate with U+FFFD.
+/// - The payload is neither a map nor `{:binary, bytes}`.
+/// - The payload is larger than 1 MiB.
+/// - A value is a tuple, a pid or invalid UTF-8.
+/// - A map has a key that isn't an atom, a string, a number, a date or a time of day.
+/// - The payload contains a struct you haven't [declared](Self::with_struct).
+/// - The broadcast uses a reserved event name, such as `phx_close`.
+/// - The broadcast's `topic` field differs from the PubSub topic it arrived on.
 ///
-/// To Phoenix, this node has the name `"wingbeat:CLUSTER:NODE"`, which `direct_broadcast` takes as a string.
+/// # Payloads to Phoenix
+/// A broadcast from this node reaches only Wingbeat's clients if it contains a float beyond 1.8e308, or if it's binary
+/// and its topic or event is longer than 255 bytes.
+///
+/// The node repairs JSON that would crash Phoenix. It keeps only the last of any duplicate keys, and replaces an
+/// unpaired UTF-16 surrogate with U+FFFD.
+///
+/// # Limits
+/// A packet from Phoenix can be up to four times the
+/// [size limit for a broadcast](crate::Redis::with_max_envelope_bytes), both before and after decompression. In both
+/// directions, a payload can be nested up to 256 levels deep, and an integer can have up to 1,024 digits.
+///
+/// The node drops broadcasts that exceed these limits, [counts](wingbeat_channels::ChannelStats::phoenix_dropped) them,
+/// and logs each reason once a minute.
 #[derive(Clone, Debug)]
 pub struct Phoenix {
     pubsub: String,
@@ -42,57 +57,79 @@ pub struct Phoenix {
 }
 
 impl Phoenix {
-    /// `pubsub` is the `name` of the application's `Phoenix.PubSub`, such as `MyApp.PubSub`.
+    /// Creates the settings for the application whose `Phoenix.PubSub` has the name `pubsub`, such as `MyApp.PubSub`.
     #[must_use]
     pub fn new(pubsub: &str) -> Self {
         Self { pubsub: module(pubsub), structs: StructFields::default(), presence: None, atom_keys: Vec::new() }
     }
 
-    /// Lists the fields that clients get of a struct, as `@derive {Jason.Encoder, only: [..]}` does in Elixir. A struct
-    /// travels with all its fields, also the secret ones, so the node drops a broadcast with a struct that is not
-    /// listed. `DateTime`, `NaiveDateTime`, `Date`, `Time`, `Decimal` and `Jason.OrderedObject` need no list.
+    /// Declares a struct and the fields that clients are allowed to see, as `@derive {Jason.Encoder, only: [..]}` does
+    /// in Elixir.
+    ///
+    /// Phoenix sends all of a struct's fields to Redis, including secret ones, so the node drops any broadcast that
+    /// contains an undeclared struct. You don't need to declare `DateTime`, `NaiveDateTime`, `Date`, `Time`, `Decimal`
+    /// or `Jason.OrderedObject`.
     #[must_use]
     pub fn with_struct(mut self, name: &str, fields: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.structs.insert(module(name), fields.into_iter().map(Into::into).collect());
         self
     }
 
-    /// Shares presences with this module of `Phoenix.Presence`, such as `MyAppWeb.Presence`. Default: each side lists
-    /// only its own users.
+    /// Shares presence with the named `Phoenix.Presence` module, such as `MyAppWeb.Presence`. By default, each side
+    /// lists only its own users.
     ///
-    /// In Elixir, the key of each presence from this node is a string. The keys within its meta are strings, too,
-    /// except `:phx_ref` and `:phx_ref_prev`. **So a `fetch/2` that reads `meta.id` crashes the Tracker of Phoenix.**
-    /// Name such keys in [`with_meta_atom_keys`](Self::with_meta_atom_keys).
+    /// In Elixir, each presence from this node has a string as its key. The keys in its meta are also strings, except
+    /// for `:phx_ref` and `:phx_ref_prev`. **A `fetch/2` that reads `meta.id` therefore crashes Phoenix's Tracker**,
+    /// unless you list that key in [`with_meta_atom_keys`](Self::with_meta_atom_keys).
     ///
-    /// Topics in which [clients get no list](wingbeat_channels::presence::PresenceOptions::count_only)
-    /// are not sent to Phoenix. The node leaves out a presence, with a warning, if it cannot be converted, or exceeds:
+    /// Topics in which [clients don't receive the list](wingbeat_channels::presence::PresenceOptions::count_only)
+    /// aren't sent to Phoenix.
     ///
-    /// - the topic's [limits](wingbeat_channels::presence::PresenceOptions) for a key and a meta;
-    /// - 16 MiB for all presences of this node, where each takes about 170 bytes plus its meta;
-    /// - 256 MiB for all presences of Phoenix, 64 MiB for those of one node, or 256 nodes.
+    /// # Limits
+    /// The node skips a presence and logs a warning if the presence can't be converted. For a presence from Phoenix,
+    /// the key must be a string, an integer or an atom, and the meta can't contain tuples or
+    /// [undeclared structs](Self::with_struct).
     ///
-    /// Before a new node is ready, it waits 1 s to discover the Phoenix nodes, and at most 10 s for their presences. If
-    /// the Tracker has a shorter `broadcast_period` than the default, the node sends its heartbeats as often. Phoenix
-    /// forgets the users of a crashed node sooner if it restarts under the [same name](crate::Redis::with_node_name).
+    /// It does the same if the presence would exceed one of these limits:
     ///
-    /// If the Tracker has a `pool_size` above 1, or sends a message in an unknown format, the node logs a warning and
-    /// stops sharing presences until it restarts. Broadcasts continue.
+    /// - the topic's [limits](wingbeat_channels::presence::PresenceOptions) for a key and a meta
+    /// - 16 MiB for all of this node's presences, each of which takes about 170 bytes plus its meta (enough for about
+    ///   70,000 small presences)
+    /// - 256 MiB for all presences from Phoenix, 64 MiB for those from one Phoenix node, or 256 Phoenix nodes
+    ///
+    /// If the Tracker has a `pool_size` greater than 1 or sends a message in an unknown format, the node logs a warning
+    /// and stops sharing presence until it restarts. It continues to exchange broadcasts.
+    ///
+    /// # Delays
+    /// When a user joins, leaves or updates their meta, the change takes about 1.5 seconds to reach the other side. If
+    /// a message between the servers is lost, a user can be missing from a presence list, or be listed twice, for about
+    /// 20 seconds.
+    ///
+    /// After a Wingbeat node crashes or a Phoenix node stops, the other side keeps listing that node's users for up to
+    /// about 30 seconds. Phoenix removes a crashed node's users sooner if the node restarts with the
+    /// [same name](crate::Redis::with_node_name).
+    ///
+    /// Before a new node becomes ready, it waits 1 second to discover the Phoenix nodes, and up to 10 seconds for their
+    /// presences. If the Tracker's `broadcast_period` is shorter than the default, the node sends its heartbeats at the
+    /// same rate.
     #[must_use]
     pub fn with_presence(mut self, name: &str) -> Self {
         self.presence = Some(module(name));
         self
     }
 
-    /// Sends these keys of a presence's meta to Phoenix as atoms, at any depth, so that Elixir code can read `meta.id`.
-    /// Default: all keys are strings. Clients get the same JSON either way, and payloads of broadcasts keep their
-    /// strings.
+    /// Sends these keys in a presence's meta to Phoenix as atoms, so that Elixir code can read `meta.id`. By default,
+    /// all keys are strings.
     ///
     /// ```
     /// # use wingbeat_redis::Phoenix;
     /// let phoenix = Phoenix::new("MyApp.PubSub").with_presence("MyAppWeb.Presence").with_meta_atom_keys(["id"]);
     /// ```
     ///
-    /// The endpoint does not start if a key is `__struct__`, `phx_ref` or `phx_ref_prev`, or has over 255 bytes.
+    /// The keys are converted at any depth. Clients receive the same JSON either way, and broadcast payloads keep their
+    /// string keys.
+    ///
+    /// The endpoint fails to start if a key is `__struct__`, `phx_ref` or `phx_ref_prev`, or is longer than 255 bytes.
     #[must_use]
     pub fn with_meta_atom_keys(mut self, keys: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.atom_keys.extend(keys.into_iter().map(Into::into));
