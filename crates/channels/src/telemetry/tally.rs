@@ -70,63 +70,66 @@ macro_rules! figures {
 }
 
 figures! {
-    /// Clients that `connect` accepted.
+    /// The number of clients that `connect` accepted.
     connects,
-    /// Clients that `connect` refused.
+    /// The number of clients that `connect` rejected.
     connects_refused,
-    /// How often `connect` panicked.
+    /// The number of times `connect` panicked.
     connects_crashed,
-    /// Clients that have disconnected.
+    /// The number of clients that have disconnected.
     disconnects,
-    /// Joins that succeeded.
+    /// The number of successful joins.
     joins,
-    /// Joins that were refused.
+    /// The number of rejected joins.
     joins_refused,
-    /// Joins that panicked.
+    /// The number of joins that panicked.
     joins_crashed,
-    /// Joins that took too long.
+    /// The number of joins that timed out.
     joins_timed_out,
-    /// Channels that are joined now, including those that are terminating.
+    /// The number of channels that are currently joined, including those that are terminating.
     channels,
-    /// Events that `handle_in` has handled.
+    /// The number of events that `handle_in` has handled.
     handled,
-    /// How often a callback of a joined channel panicked, or lost a push because its worker was overloaded.
+    /// The number of times a joined channel's callback panicked or lost a push because its worker was overloaded.
     exceptions,
-    /// Broadcasts that were sent, disconnects by id included.
+    /// The number of broadcasts sent, including disconnects by ID.
     broadcasts,
-    /// Messages from broadcasts: one for each member that got a broadcast.
+    /// The number of messages delivered by broadcasts. A broadcast counts once for each member that receives it.
     deliveries,
-    /// Messages from broadcasts that were dropped because the client reads too slowly, see
-    /// [`WhenSlow`](crate::WhenSlow). Some of them were counted as deliveries before.
+    /// The number of broadcast messages dropped for [slow clients](crate::WhenSlow). Some of them were also counted as
+    /// deliveries.
     dropped,
-    /// Connects, joins and messages that were refused or dropped because of a rate limit.
+    /// The number of connects, joins and messages that a rate limit rejected or dropped.
     rate_limited,
-    /// Connects, joins and messages beyond a rate limit that is [only counted](crate::RateLimits::with_dry_run).
+    /// The number of connects, joins and messages that exceeded a rate limit in a [dry
+    /// run](crate::RateLimits::with_dry_run).
     would_limit,
-    /// Messages about presences from other nodes that were ignored: they were invalid, came too fast, or came from a
-    /// node with another number of shards.
+    /// The number of presence messages from other nodes that were ignored because they were invalid, arrived too fast,
+    /// or came from a node with a different number of shards.
     presences_unheard,
-    /// Joins of clients that reconnected and got all messages that they had missed, see [`History`](crate::History).
+    /// The number of rejoins that recovered all missed messages from a [`History`](crate::History).
     joins_recovered,
-    /// Joins of clients that reconnected, but had missed more than the history keeps.
+    /// The number of rejoins by clients that had missed more messages than the history retains.
     joins_with_gap,
-    /// Gaps that the server reported to clients after their join, one for each client and topic.
+    /// The number of gaps reported to clients that had already joined, counted once per client and topic.
     gaps,
-    /// How often this node has found that the shared log lost messages, or that the node has fallen behind it.
+    /// The number of times this node found that the shared log had lost messages or that the node had fallen behind it.
     shared_log_losses,
-    /// 1 while this node reads the shared log more than 5 s late, and otherwise 0.
+    /// 1 while this node is more than 5 seconds behind in reading the shared log, and 0 otherwise.
     shared_log_behind,
-    /// Messages that joining clients got from a history.
+    /// The number of messages that joining clients received from a history.
     recovered_messages,
-    /// The memory that histories take now, in bytes.
+    /// The memory that histories currently use, in bytes.
     history_bytes,
-    /// Messages that histories have dropped before their age limit, because of their
-    /// [memory limit](crate::History::with_max_bytes) or because the shared log is too small.
+    /// The number of messages that histories dropped before their age limit, either because of their [memory
+    /// limit](crate::History::with_max_bytes) or because the shared log is too small.
     history_evictions,
-    /// Broadcasts to topics with history that the node gave up, because the broker did not confirm them in time.
+    /// The number of broadcasts to topics with history that the node dropped because the broker didn't confirm them in
+    /// time.
     broadcasts_given_up,
-    /// Packets from Phoenix nodes that were dropped, and broadcasts that could not be sent to them. The log says why.
+    /// The number of packets from Phoenix nodes that were dropped, plus broadcasts that couldn't be sent to those
+    /// nodes. The log gives the reasons.
     phoenix_dropped,
-    /// The nodes that this node knows now, including itself. 0 without an adapter.
+    /// The number of nodes that this node currently knows about, including itself. This is 0 without an adapter.
     nodes,
 }

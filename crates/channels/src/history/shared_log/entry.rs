@@ -123,8 +123,8 @@ impl LogEntry {
     /// Encodes an entry with broadcasts that [the broker itself](crate::Adapter::has_messages_in_log) has added to the
     /// log, such as broadcasts from SQL.
     ///
-    /// Each message is its topic, its event and its JSON. All nodes must pass the same `random` number and time for
-    /// one entry. A malformed message becomes a gap, so it does not hold up the other messages.
+    /// Each message consists of a topic, an event and a JSON payload. For a given entry, all nodes must pass the same
+    /// `random` and `sent_at`. A malformed message becomes a gap, so it doesn't hold up the other messages.
     #[must_use]
     pub fn encode_broadcasts(random: u64, sent_at: SystemTime, messages: &[[&[u8]; 3]]) -> Bytes {
         let message = |&[topic, event, json]: &[&[u8]; 3]| {
