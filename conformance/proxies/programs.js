@@ -81,7 +81,7 @@ export async function startPlainNginx(t, { http2 }) {
 
 /**
  * Starts nginx in front of several nodes, and returns its address. It has its defaults, so it buffers responses. Only
- * `max_fails=0` is from docs/guide/deploy.md: otherwise nginx avoids a restarted node for 10 s.
+ * `max_fails=0` is from docs/guide/deploy-nodes.md: otherwise nginx avoids a restarted node for 10 s.
  */
 export async function startBalancingNginx(t, nodes) {
   const upstream = `upstream nodes { ${nodes.map((node) => `server ${node} max_fails=0;`).join(" ")} }`;
@@ -92,7 +92,7 @@ export async function startBalancingNginx(t, nodes) {
 
 /**
  * Starts haproxy in front of several nodes, and returns its address. It takes turns, and sticks by a cookie as in
- * docs/guide/deploy.md.
+ * docs/guide/deploy-nodes.md.
  * @param {import("node:test").TestContext} t
  * @param {string[]} nodes
  */

@@ -15,7 +15,7 @@ use wingbeat::client::{EndCause, connect};
 use wingbeat::transport::{Cause, CloseCode, Config, Drain, Error, Server, SocketOptions, WebSocket, WebSocketUpgrade};
 
 async fn gateway(upgrade: WebSocketUpgrade, State(url): State<String>) -> Response {
-    // By default, only a 1000 close waits for a slow client to finish reading.
+    // After any code but 1000, the server gives up on a client that reads nothing for this long.
     let options = SocketOptions::default().with_close_timeout(Duration::from_secs(120));
     upgrade.with_options(options).on_upgrade(async move |client| match connect(&url).await {
         Ok(upstream) => bridge(client, upstream).await,

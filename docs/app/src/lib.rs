@@ -23,16 +23,18 @@ mod pages {
     struct Channels;
     #[doc = include_str!("../../guide/clients.md")]
     struct Clients;
+    #[doc = include_str!("../../guide/cluster-reference.md")]
+    struct ClusterReference;
     #[doc = include_str!("../../guide/coming-from-axum.md")]
     struct ComingFromAxum;
     #[doc = include_str!("../../guide/coming-from-phoenix.md")]
     struct ComingFromPhoenix;
-    #[doc = include_str!("../../guide/deploy.md")]
-    struct Deploy;
+    #[doc = include_str!("../../guide/deploy-rust.md")]
+    struct DeployRust;
     #[doc = include_str!("../../guide/handlers.md")]
     struct Handlers;
-    #[doc = include_str!("../../guide/history.md")]
-    struct History;
+    #[doc = include_str!("../../guide/history-reference.md")]
+    struct HistoryReference;
     #[doc = include_str!("../../guide/inspecting.md")]
     struct Inspecting;
     #[doc = include_str!("../../guide/limits.md")]
@@ -41,20 +43,10 @@ mod pages {
     struct Login;
     #[doc = include_str!("../../guide/mounting.md")]
     struct Mounting;
-    #[doc = include_str!("../../guide/nodes.md")]
-    struct Nodes;
-    #[doc = include_str!("../../guide/observing.md")]
-    struct Observing;
-    #[doc = include_str!("../../guide/online.md")]
-    struct Online;
     #[doc = include_str!("../../guide/presence.md")]
     struct Presence;
-    #[doc = include_str!("../../guide/publishing.md")]
-    struct Publishing;
     #[doc = include_str!("../../guide/room-members.md")]
     struct RoomMembers;
-    #[doc = include_str!("../../guide/room-recipes.md")]
-    struct RoomRecipes;
     #[doc = include_str!("../../guide/room-reference.md")]
     struct RoomReference;
     #[doc = include_str!("../../guide/rooms.md")]
@@ -65,8 +57,6 @@ mod pages {
     struct Sending;
     #[doc = include_str!("../../guide/sse.md")]
     struct Sse;
-    #[doc = include_str!("../../guide/state-file.md")]
-    struct StateFile;
     #[doc = include_str!("../../guide/supabase.md")]
     struct Supabase;
     #[doc = include_str!("../../guide/testing.md")]
