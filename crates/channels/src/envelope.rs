@@ -21,7 +21,7 @@ const VERSION: u8 = 1;
 const JSON: u8 = 0;
 const BINARY: u8 = 1;
 
-/// A broadcast from one node to others. Its payload has been checked to be a JSON object or bytes.
+/// A broadcast sent between nodes. Its payload is guaranteed to be a JSON object or bytes.
 #[derive(Clone, Debug)]
 pub struct Envelope {
     origin: Box<str>,
@@ -30,7 +30,7 @@ pub struct Envelope {
     payload: Payload,
 }
 
-/// A broadcast is too large for an envelope.
+/// The error returned when a broadcast is too large for an envelope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{what} of {bytes} bytes cannot travel between nodes, at most {max} can")]
 pub struct TooLarge {
@@ -40,29 +40,31 @@ pub struct TooLarge {
 }
 
 impl TooLarge {
-    /// Compares a size with its limit, both in bytes. `what` begins the error's text, as in "an entry".
+    /// Checks a size against its limit, both in bytes.
+    ///
+    /// `what` names the subject of the error message, such as "an entry".
     ///
     /// # Errors
-    /// `bytes` is greater than `max`.
+    /// Returns an error if `bytes` is greater than `max`.
     pub fn check(what: &'static str, bytes: usize, max: usize) -> Result<(), Self> {
         if bytes > max { Err(Self { what, bytes, max }) } else { Ok(()) }
     }
 }
 
-/// The bytes from another node are not an envelope.
+/// The error returned when the bytes from another node aren't a valid envelope.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum EnvelopeError {
     /// The envelope is too large.
     #[error(transparent)]
     TooLarge(#[from] TooLarge),
-    /// The first byte is not the known version: another release of Wingbeat, or another program, wrote the bytes.
+    /// The version byte is unknown. The data comes from another Wingbeat release or from another program.
     #[error("expected an envelope of version {VERSION}, got version {0}")]
     Version(u8),
-    /// The byte that gives the kind of the payload stands for neither JSON nor bytes.
+    /// The payload's type byte indicates neither JSON nor bytes.
     #[error("expected payload kind {JSON} or {BINARY}, got {0}")]
     Kind(u8),
-    /// The envelope ends too early. The text names the part that is cut off, such as the topic.
+    /// The envelope is truncated. The string names the incomplete part, such as the topic.
     #[error("the envelope is cut short in its {0}")]
     Short(&'static str),
     /// The origin, topic or event is not UTF-8.
@@ -77,7 +79,8 @@ impl Envelope {
     /// Encodes an envelope.
     ///
     /// # Errors
-    /// The origin is longer than 255 bytes, topic or event longer than 65,535, or all of it longer than `max_bytes`.
+    /// Returns an error if the origin is longer than 255 bytes, the topic or event is longer than 65,535 bytes, or the
+    /// whole envelope is longer than `max_bytes`.
     pub fn encode(
         origin: &str,
         topic: &str,
@@ -113,10 +116,10 @@ impl Envelope {
         2 + 1 + origin.len() + 2 + topic.len() + 2 + event.len() + payload.len()
     }
 
-    /// Reads an envelope of at most `max_bytes`.
+    /// Decodes an envelope.
     ///
     /// # Errors
-    /// The bytes are malformed, or more than `max_bytes`.
+    /// Returns an error if the input is malformed or longer than `max_bytes`.
     pub fn decode(input: &[u8], max_bytes: usize) -> Result<Self, EnvelopeError> {
         TooLarge::check("an envelope", input.len(), max_bytes)?;
         let (&[version], rest) = input.split_first_chunk().ok_or(EnvelopeError::Short("version"))?;
@@ -135,8 +138,9 @@ impl Envelope {
         Ok(Self { origin: origin.into(), topic: topic.into(), event: event.into(), payload })
     }
 
-    /// The name of the node that sent the envelope. An origin that begins with a zero byte is not a node's name, but
-    /// data for Wingbeat's internal use.
+    /// Returns the name of the node that sent the envelope.
+    ///
+    /// An origin that starts with a zero byte is data for Wingbeat's internal use, not a node name.
     pub fn origin(&self) -> &str {
         &self.origin
     }

@@ -7,16 +7,18 @@ use crate::presence::ReplicationOptionsError;
 use crate::serializers::{MAX_SERIALIZERS, TooManySerializers};
 use crate::token::SecretError;
 
-/// The endpoint cannot start. Errors of clients are never reported here, only on their own connection.
-///
-/// The type [`wingbeat_transport::Error`] covers only the start of the WebSocket server below the channels, and appears
-/// here as [`Transport`](Self::Transport).
+/// The error returned when an endpoint can't start.
 ///
 /// ```
 /// # use wingbeat_channels::*;
 /// let endpoint = Endpoint::new(Config::new().with_secret_key_base("too short"));
 /// assert!(matches!(endpoint.into_service(), Err(Error::Secret(_))));
 /// ```
+///
+/// Errors caused by clients are never reported here. They affect only that client's connection.
+///
+/// [`wingbeat_transport::Error`] is a separate type for starting the underlying WebSocket server. It appears here as
+/// [`Transport`](Self::Transport).
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -26,10 +28,10 @@ pub enum Error {
     /// The secret is too short.
     #[error(transparent)]
     Secret(#[from] SecretError),
-    /// A key of the HTTP API is too short, or has characters that a header field cannot carry. The text says which.
+    /// An HTTP API key is too short, or contains characters that aren't allowed in a header. The string says which.
     #[error("invalid key for the HTTP API: {0}")]
     ApiKey(String),
-    /// The mounts of the endpoint use too many different serializers.
+    /// The endpoint's mounts use too many different serializers.
     #[error("the endpoint has more than {0} serializers; share one, by cloning its options, between mounts")]
     TooManySerializers(usize),
     /// The version requirement of a serializer is invalid.
@@ -38,17 +40,19 @@ pub enum Error {
     /// A mount has sessions, but neither checks the origin nor requires a CSRF token.
     #[error("a mount has sessions, CheckOrigin::Any and no check_csrf: any page could act for a logged-in user")]
     UnguardedSession,
-    /// The program is built with `panic = "abort"`, so a panic in one channel would end the whole server.
+    /// The program was built with `panic = "abort"`, so a panic in one channel would terminate the whole server.
     #[error("built with panic = \"abort\": a panic in one channel would end the server, build with panic = \"unwind\"")]
     PanicAbort,
-    /// The options for the replication of presences are invalid.
+    /// The presence replication options are invalid.
     #[error("cannot replicate presences between nodes: {0}")]
     Replication(#[from] ReplicationOptionsError),
     /// The topic pattern of a history or a room is invalid.
     #[error(transparent)]
     Pattern(#[from] wingbeat_phoenix::PatternError),
-    /// A channel intercepts broadcasts of a topic with history. A client that rejoins would get messages that
-    /// `handle_out` would have changed or dropped.
+    /// A channel intercepts broadcasts on a topic that has history enabled.
+    ///
+    /// This isn't allowed, because a rejoining client would receive messages that `handle_out` would have changed or
+    /// dropped.
     #[error(
         "topics {history} have a history, but the channel of {route} intercepts broadcasts: give it topics of its own"
     )]
@@ -68,7 +72,7 @@ pub enum Error {
     /// [leases](crate::Adapter::leases).
     #[error("online reports need an adapter with leases: without them the nodes cannot choose the one that reports")]
     OnlineWithoutLeases,
-    /// The state file is damaged, or cannot be read. The text has its path, and says what to do.
+    /// The state file is damaged or can't be read. The string contains its path and explains what to do.
     #[error("cannot load the state file {0}")]
     StateFile(String),
     /// The adapter to other nodes cannot be used.

@@ -2,11 +2,7 @@
 
 use crate::callback::discard;
 
-/// A value that was sent to a channel: by other code of the application, or a [`Broadcast`](crate::Broadcast) to a
-/// topic that the channel has subscribed to.
-///
-/// The type [`wingbeat_transport::Info`] is different: it is a boxed value for the handler of a whole connection, not
-/// for one channel.
+/// An info message: a value that your server code sends to a channel.
 ///
 /// ```
 /// # use serde_json::json;
@@ -22,6 +18,10 @@ use crate::callback::discard;
 /// }
 /// # }
 /// ```
+///
+/// Each [`Broadcast`](crate::Broadcast) from a topic that the channel has subscribed to also arrives as an `Info`.
+///
+/// Not to be confused with [`wingbeat_transport::Info`], which is a boxed value for the handler of a whole connection.
 pub struct Info(
     /// The value; `None` once `take` has moved it out.
     Option<Box<dyn std::any::Any + Send>>,

@@ -21,7 +21,7 @@ const MAX_PAIRS: usize = 256;
 /// get it.
 pub(crate) const CATCH_UP: &str = "phx_history";
 
-/// The parameters of a connection. All values are strings; brackets nest them: `o[x][0]=1`, `list[]=a`.
+/// The query parameters of a connection.
 ///
 /// ```
 /// # use wingbeat_channels::*;
@@ -31,6 +31,8 @@ pub(crate) const CATCH_UP: &str = "phx_history";
 /// assert_eq!(params.get("name"), None);
 /// # Ok::<_, Box<dyn std::error::Error>>(())
 /// ```
+///
+/// All values are strings. Brackets create nested maps and lists, as in `o[x][0]=1` and `list[]=a`.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Params(Vec<(String, Param)>);
 
@@ -47,11 +49,11 @@ impl std::fmt::Debug for Params {
 /// One parameter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Param {
-    /// `a=1`
+    /// A string, as in `a=1`.
     Text(String),
-    /// `a[]=1&a[]=2`
+    /// A list, as in `a[]=1&a[]=2`.
     List(Vec<Param>),
-    /// `a[b]=1`
+    /// A map, as in `a[b]=1`.
     Map(Params),
 }
 
@@ -66,7 +68,7 @@ impl Param {
 }
 
 impl Params {
-    /// Parses a query. Empty pairs are ignored. If a key is there twice, the last value wins.
+    /// Parses a query string. Empty pairs are ignored. If a key is repeated, the last value wins.
     pub fn parse(query: &str) -> Result<Self, ParamsError> {
         let mut params = Self::default();
         for (index, pair) in query.split('&').filter(|pair| !pair.is_empty()).enumerate() {
@@ -116,7 +118,7 @@ impl Params {
         self.param(name)?.as_str()
     }
 
-    /// The parameter `name`, nested or not.
+    /// Returns the parameter `name`, whether it's a string, a list or a map.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -129,7 +131,7 @@ impl Params {
         self.0.iter().find(|(key, _)| key == name).map(|(_, param)| param)
     }
 
-    /// All parameters, in the order of their first occurrence.
+    /// Returns all parameters, in the order in which they first appear.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &Param)> {
         self.0.iter().map(|(key, param)| (key.as_str(), param))
     }
@@ -251,20 +253,20 @@ impl Serialize for Param {
     }
 }
 
-/// The query is invalid. The server answers 400.
+/// The error returned when a query string is invalid. The server responds to such a request with 400.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ParamsError {
-    /// `%` not followed by two hexadecimal digits.
+    /// A `%` isn't followed by two hexadecimal digits.
     #[error("the query has a broken percent escape")]
     Escape,
     /// The decoded text is not UTF-8.
     #[error("the query is not UTF-8")]
     Utf8,
-    /// Too many nested brackets.
+    /// The brackets are nested too deeply.
     #[error("the query nests deeper than {MAX_DEPTH}")]
     TooDeep,
-    /// Too many pairs.
+    /// The query has too many key-value pairs.
     #[error("the query has more than {MAX_PAIRS} pairs")]
     TooMany,
 }

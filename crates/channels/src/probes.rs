@@ -8,8 +8,10 @@ use http::StatusCode;
 use crate::handle::EndpointHandle;
 
 impl EndpointHandle {
-    /// Routes for health checks, to merge into your router. `GET /ready` answers 200 if the node
-    /// [is ready](Self::is_ready), and `GET /live` if it [is alive](Self::is_alive). Otherwise they answer 503.
+    /// Returns health check routes that you can merge into your router.
+    ///
+    /// `GET /ready` returns 200 if the node [is ready](Self::is_ready), and `GET /live` returns 200 if it [is
+    /// alive](Self::is_alive). Otherwise, they return 503.
     pub fn probes(&self) -> Router {
         let live = async |State(handle): State<Self>| {
             if handle.is_alive() { (StatusCode::OK, "alive\n") } else { (StatusCode::SERVICE_UNAVAILABLE, "stuck\n") }

@@ -4,8 +4,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-/// Why a channel ends. [`Channel::terminate`](crate::Channel::terminate) receives a reason, and
-/// [`Outcome::stop`](crate::Outcome::stop) takes one.
+/// The reason why a channel closes.
 ///
 /// ```
 /// # use serde_json::json;
@@ -20,6 +19,9 @@ use std::fmt;
 /// Outcome::stop(Reason::Normal)
 /// # }
 /// ```
+///
+/// [`Channel::terminate`](crate::Channel::terminate) receives a reason, and you pass one to
+/// [`Outcome::stop`](crate::Outcome::stop).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Reason {
@@ -31,25 +33,29 @@ pub enum Reason {
     Duplicate,
     /// The server is draining, and closed the connection with 1012.
     Draining,
-    /// The channel ended itself. The client gets `phx_close` and does not rejoin.
+    /// The channel stopped itself. The client receives `phx_close` and doesn't rejoin.
     Normal,
-    /// The channel ended itself, like Elixir's `:shutdown`.
+    /// The channel stopped itself, as with Elixir's `:shutdown`.
     Shutdown,
-    /// The channel ended itself for this reason, like Elixir's `{:shutdown, reason}`. The client gets `phx_close`.
+    /// The channel stopped itself, as with Elixir's `{:shutdown, reason}`. The client receives `phx_close`.
     ShutdownFor(Cow<'static, str>),
-    /// A long-poll client has sent no request for too long.
+    /// A long-polling client stopped sending requests.
     Inactive,
     /// The server removed the client from the topic ([`EndpointHandle::kick`](crate::EndpointHandle::kick)). The client
     /// does not rejoin by itself.
     Kicked,
-    /// The client's credentials expired ([`Context::expire_at`](crate::Context::expire_at)). The client gets
-    /// `phx_error` and rejoins with new ones. If its whole socket expired
-    /// ([`Socket::expires_at`](crate::Socket::expires_at)), the connection is closed instead.
+    /// The client's credentials expired.
+    ///
+    /// If only [the channel expired](crate::Context::expire_at), the client receives `phx_error` and rejoins with new
+    /// credentials. If [the socket expired](crate::Socket::expires_at), the server closes the connection instead.
     Expired,
-    /// A callback panicked, an overloaded worker could not take a [push](crate::Context::push), too many
-    /// [infos](crate::ChannelHandle::info) have queued up, or the client sent an event that the channel does not know.
+    /// The channel failed.
+    ///
+    /// This happens if a callback panics, an overloaded worker can't accept a [push](crate::Context::push), too many
+    /// [info messages](crate::ChannelHandle::info) are queued, or the client sends an event that the channel doesn't
+    /// recognize.
     Crashed,
-    /// The channel ended itself for this reason. The client gets `phx_error` and rejoins.
+    /// The channel stopped itself for the given reason. The client receives `phx_error` and rejoins.
     Other(Cow<'static, str>),
 }
 

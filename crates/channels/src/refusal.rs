@@ -15,9 +15,7 @@ use wingbeat_phoenix::{IntoPayload, Payload, PayloadError};
 
 use crate::token::TokenError;
 
-/// Why a client may not connect or join. If a join is refused, the client gets the payload. If a connection is refused,
-/// the client gets the [`status`](Self::status) without a body, unless the mount has an
-/// [error handler](crate::MountOptions::with_error_handler).
+/// The reason for rejecting a connection or a join.
 ///
 /// ```
 /// # use wingbeat_channels::*;
@@ -30,8 +28,12 @@ use crate::token::TokenError;
 /// assert_eq!(refusal.payload().and_then(Payload::as_json), Some(r#"{"reason":"name required"}"#));
 /// ```
 ///
-/// A refusal is also an [`Error`]. If it was created from another error ([`internal`](Self::internal)), that error is
-/// its [`source`](Error::source): the server logs it, and the client does not get it.
+/// When a join is rejected, the client receives the payload. When a connection is rejected, the client receives the
+/// [`status`](Self::status) without a body, unless the mount has an [error
+/// handler](crate::MountOptions::with_error_handler).
+///
+/// `Refusal` implements [`Error`]. If you create one from another error with [`internal`](Self::internal), that error
+/// becomes its [`source`](Error::source). The server logs the source, but never sends it to the client.
 #[derive(Clone, Debug, Default)]
 pub struct Refusal {
     payload: Option<Payload>,
@@ -63,12 +65,12 @@ enum RefusalKind {
 }
 
 impl Refusal {
-    /// A refusal without a payload.
+    /// Rejects the client without a payload.
     pub fn plain() -> Self {
         Self::default()
     }
 
-    /// A refusal with the payload `{"reason": reason}`. A refused connection gets 403.
+    /// Rejects the client with the payload `{"reason": reason}`. A rejected connection receives 403.
     pub fn reason(reason: impl fmt::Display) -> Self {
         Self::of_text(&reason)
     }
@@ -87,8 +89,7 @@ impl Refusal {
         Self { kind: RefusalKind::Revoked, ..Self::stale_token(&"token is revoked") }
     }
 
-    /// A refusal with any payload, usually an object with a `reason`. If the payload cannot be serialized, the server
-    /// logs an error, and the client gets none.
+    /// Rejects the client with a custom payload, usually an object with a `reason` field.
     ///
     /// ```
     /// # use serde_json::json;
@@ -96,6 +97,8 @@ impl Refusal {
     /// let refusal = Refusal::with(json!({ "reason": "full", "max_players": 4 }));
     /// assert_eq!(refusal.as_reason().as_deref(), Some("full"));
     /// ```
+    ///
+    /// If the payload can't be serialized, the server logs an error and rejects the client without a payload.
     pub fn with(payload: impl IntoPayload) -> Self {
         let payload = payload.into_payload();
         if let Err(error) = &payload {
@@ -104,7 +107,9 @@ impl Refusal {
         Self { payload: payload.ok(), ..Self::default() }
     }
 
-    /// As [`reason`](Self::reason), for a client that has not proved who it is: a connection gets 401 instead of 403.
+    /// Like [`reason`](Self::reason), but a rejected connection receives 401 instead of 403.
+    ///
+    /// Use this for a client that hasn't proved who it is.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -114,14 +119,14 @@ impl Refusal {
         Self { kind: RefusalKind::Unauthorized, ..Self::reason(reason) }
     }
 
-    /// A refusal with the payload `{"reason": "rate_limited", "retry_after_ms": ..}`. A refused connection gets 429
-    /// with `Retry-After`.
+    /// Rejects the client with the payload `{"reason": "rate_limited", "retry_after_ms": ..}`.
+    ///
+    /// A rejected connection receives 429 with a `Retry-After` header.
     pub fn rate_limited(retry_after: Duration) -> Self {
         Self { kind: RefusalKind::RateLimited, ..Self::reason("rate_limited") }.with_retry_after(retry_after)
     }
 
-    /// A refusal for an error that clients must not see, as in `database.load(id).await.map_err(Refusal::internal)?`.
-    /// The server logs `error`. The payload is only `{"reason": "internal error"}`, and a refused connection gets 500.
+    /// Rejects the client because of an error that it must not see, such as a database failure.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -129,12 +134,16 @@ impl Refusal {
     /// assert_eq!(refusal.as_reason().as_deref(), Some("internal error"));
     /// assert_eq!(refusal.status(), 500);
     /// ```
+    ///
+    /// The server logs `error`. The payload is only `{"reason": "internal error"}`, and a rejected connection receives
+    /// 500.
     pub fn internal(error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self { kind: RefusalKind::Internal, source: Some(error.into().into()), ..Self::reason("internal error") }
     }
 
-    /// As [`reason`](Self::reason), if the client cannot be checked at the moment and should try again: a connection
-    /// gets 503.
+    /// Like [`reason`](Self::reason), but a rejected connection receives 503.
+    ///
+    /// Use this if you can't check the client's credentials right now, and it should try again later.
     pub fn unavailable(reason: impl fmt::Display) -> Self {
         Self { kind: RefusalKind::Unavailable, ..Self::reason(reason) }
     }
@@ -144,8 +153,7 @@ impl Refusal {
         Self { kind: RefusalKind::RateLimited, ..Self::reason(reason) }
     }
 
-    /// Sets how long the client should wait before it tries again. A refused connection gets the time as `Retry-After`.
-    /// The payload gets the field `retry_after_ms`, unless it is bytes or JSON other than an object.
+    /// Sets how long the client should wait before it retries.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -156,6 +164,9 @@ impl Refusal {
     /// assert_eq!(payload, json!({ "reason": "maintenance", "retry_after_ms": 30_000 }));
     /// # Ok::<_, Box<dyn std::error::Error>>(())
     /// ```
+    ///
+    /// A rejected connection receives the delay in a `Retry-After` header. The delay is also added to the payload as
+    /// `retry_after_ms`, unless the payload is bytes or a JSON value other than an object.
     #[must_use]
     pub fn with_retry_after(mut self, retry_after: Duration) -> Self {
         self.retry_after = Some(retry_after);
@@ -170,20 +181,23 @@ impl Refusal {
         self
     }
 
-    /// Whether [`check_revocation`](crate::EndpointHandle::check_revocation) has rejected the token as revoked, for
-    /// example after a logout. This is `false` for its other refusals.
+    /// Returns whether [`check_revocation`](crate::EndpointHandle::check_revocation) rejected the token because it was
+    /// revoked, for example after a logout.
+    ///
+    /// Returns `false` if that method rejected the token for another reason.
     pub fn is_revoked(&self) -> bool {
         matches!(self.kind, RefusalKind::Revoked)
     }
 
-    /// After which time the client may try again, if that was set.
+    /// Returns how long the client should wait before it retries, if a delay was set.
     pub fn retry_after(&self) -> Option<Duration> {
         self.retry_after
     }
 
-    /// Names the refused user in the log, as [`Socket::id`](crate::Socket::id) would. The client does not get the id.
-    /// Use it in `connect`, and only for credentials that are authentic, such as a signed token of a banned user.
-    /// Otherwise anybody could write log lines in that user's name.
+    /// Identifies the rejected user in the log, as [`Socket::id`](crate::Socket::id) does for an accepted one.
+    ///
+    /// The ID isn't sent to the client. Use this in `connect`, and only for credentials that you've verified, such as a
+    /// banned user's signed token. Otherwise, anyone could create log lines in that user's name.
     #[must_use]
     pub fn with_socket_id(self, id: &str) -> Self {
         self.with_user(id, None)
@@ -208,9 +222,10 @@ impl Refusal {
         self.as_reason().filter(|reason| errors.iter().any(|error| error.to_string() == *reason))
     }
 
-    /// The HTTP status for a refused connection without an error handler: 403, or 401 for
-    /// [`unauthorized`](Self::unauthorized), 429 for [`rate_limited`](Self::rate_limited), 500 for
-    /// [`internal`](Self::internal), 503 for [`unavailable`](Self::unavailable).
+    /// Returns the HTTP status that a rejected connection receives if the mount has no error handler.
+    ///
+    /// The status is 401 for [`unauthorized`](Self::unauthorized), 429 for [`rate_limited`](Self::rate_limited), 500
+    /// for [`internal`](Self::internal), 503 for [`unavailable`](Self::unavailable), and 403 otherwise.
     pub fn status(&self) -> StatusCode {
         match self.kind {
             RefusalKind::Forbidden | RefusalKind::Revoked => StatusCode::FORBIDDEN,
@@ -229,7 +244,7 @@ impl Refusal {
         response.headers_mut().entry(RETRY_AFTER).or_insert(HeaderValue::from(seconds));
     }
 
-    /// The payload that the client of a refused join gets; `None` for a [`plain`](Self::plain) refusal.
+    /// Returns the payload that the client receives when its join is rejected, or `None` for [`plain`](Self::plain).
     pub fn payload(&self) -> Option<&Payload> {
         self.payload.as_ref()
     }
@@ -263,7 +278,7 @@ impl Refusal {
         }
     }
 
-    /// The field `reason` of the payload; `None` if the payload has no such string.
+    /// Returns the payload's `reason` field, or `None` if that field is missing or isn't a string.
     pub fn as_reason(&self) -> Option<String> {
         #[derive(serde::Deserialize)]
         struct WithReason {

@@ -20,10 +20,13 @@ use crate::worker::post;
 /// How long a question waits for its answer by default.
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A question to a client, whose answer has the type `T`. [`Context::ask`](crate::Context::ask) and
-/// [`ChannelHandle::ask`](crate::ChannelHandle::ask) create it. Await it to send the question and get the answer.
+/// A question to a client, with an answer of type `T`.
 ///
-/// If you drop the future, the question no longer counts as open, and its answer is ignored. The client is not told.
+/// [`Context::ask`](crate::Context::ask) and [`ChannelHandle::ask`](crate::ChannelHandle::ask) create an `Ask`. Await
+/// it to send the question and receive the answer.
+///
+/// If you drop the future, the question no longer counts as pending, and the server ignores its answer. The client
+/// isn't notified.
 #[must_use = "a question is sent only when you await it"]
 pub struct Ask<T> {
     unsent: UnsentQuestion,

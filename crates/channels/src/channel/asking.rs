@@ -11,8 +11,7 @@ use super::question::AskError;
 use super::{Channel, Context};
 
 impl<C: Channel> Context<C> {
-    /// Asks this client the question `event`. Await the result to get the answer as a `T`. The payload and the answer
-    /// may be any JSON. Wingbeat's clients answer with the handler that `channel.answer(event, ..)` has set.
+    /// Asks this client a question, and returns a future that resolves to the answer.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -24,16 +23,25 @@ impl<C: Channel> Context<C> {
     /// # }
     /// ```
     ///
-    /// The server sends the question at most once, after the pushes that the callback has made before the `await`. The
-    /// answer does not queue behind the client's pushes, so a callback can wait for it. The channel handles nothing else
-    /// meanwhile. To keep it working, ask in a task with [`ChannelHandle::ask`].
+    /// The payload and the answer can be any JSON value, but not bytes. Wingbeat's clients answer by calling the
+    /// handler that was registered with `channel.answer(event, ..)`.
+    ///
+    /// The channel handles no other messages while a callback waits for the answer. To keep the channel responsive, ask
+    /// from a task with [`ChannelHandle::ask`].
+    ///
+    /// # Delivery
+    /// The question isn't sent until you await it, and it arrives after any messages that the callback has already
+    /// pushed. It's never resent, not even after a reconnect. Once a question has failed, the server ignores any answer
+    /// to it. The client isn't told about the failure, so its handler may still be running.
+    ///
+    /// The answer isn't queued behind the client's pushes, and rate limits and queue limits don't apply to it. However,
+    /// if the client pushes so much that the server stops reading from it, the answer can't arrive, and the question
+    /// times out.
     ///
     /// # Errors
-    /// The question fails after 5 s, or the time that [`within`](Ask::within) sets. It fails at once when the channel
-    /// ends, and in `join` and `terminate`. [`AskError`] lists all causes.
-    ///
-    /// No rate or queue limit refuses the answer to an open question. But if the client pushes so much that the server
-    /// stops reading from it, the answer cannot arrive, and the question times out.
+    /// Returns an error if no answer arrives within 5 s, or within the timeout set by [`within`](Ask::within). The
+    /// question fails immediately if the channel closes, or if you ask it in `join` or `terminate`. See [`AskError`]
+    /// for all causes.
     pub fn ask<T: DeserializeOwned>(&self, event: &str, payload: impl IntoPayload) -> Ask<T> {
         let ask = self.handle().ask(event, payload);
         if !self.has_joined {
@@ -45,10 +53,7 @@ impl<C: Channel> Context<C> {
 }
 
 impl ChannelHandle {
-    /// As [`Context::ask`], for any task. It does not wait for the channel's callbacks.
-    ///
-    /// A question that is asked during `join` is sent after the reply to the join. So `join` may start a task that asks,
-    /// but if it awaits the answer itself, the question times out.
+    /// Like [`Context::ask`], but works from any task and doesn't wait for the channel's callbacks.
     ///
     /// ```
     /// # use serde_json::json;
@@ -63,8 +68,24 @@ impl ChannelHandle {
     /// # }
     /// ```
     ///
+    /// A question that you ask during `join` is sent after the join reply. `join` can therefore spawn a task that asks
+    /// a question, but if `join` itself awaits the answer, the question times out.
+    ///
+    /// # Ask a client on another node
+    /// A node can send questions only to its own clients. With multiple nodes, forward the question as a broadcast:
+    ///
+    /// 1. In `join`, call [`Context::subscribe`] with a topic that no client can join, such as `questions:7`. Then
+    ///    await [`flush`](crate::EndpointHandle::flush) to make sure the subscription has reached the broker.
+    /// 2. Broadcast the question to that topic from any node, for example from a room.
+    /// 3. In `handle_info`, extract the [`Broadcast`](crate::Broadcast) from the info message, ask the client, and send
+    ///    the answer back in a room call.
+    ///
+    /// Each of the user's tabs receives the question, so the room may get several answers. It may also get none, either
+    /// because the user is offline or because the broadcast or room call was lost between nodes. Have the room use the
+    /// first answer, and set a timer so that it can give up or ask again.
+    ///
     /// # Errors
-    /// See [`AskError`].
+    /// Returns an [`AskError`] if the client doesn't send a valid answer in time.
     pub fn ask<T: DeserializeOwned>(&self, event: &str, payload: impl IntoPayload) -> Ask<T> {
         let ask = Ask::new(self.connection.clone(), self.instance, event, payload);
         let is_replaced = self.lineage.as_ref().is_some_and(|lineage| lineage.is_replaced());

@@ -34,10 +34,9 @@ use crate::socket::client::TypedClient;
 use crate::telemetry::{Histogram, RouteHistograms, Stopwatch, WatchedChannel};
 use crate::worker::{ChannelSubscriptions, SubscribeError, post};
 
-/// The context of one join: its socket and topic, and the methods to push, broadcast, subscribe and track presences.
+/// Gives a channel's callbacks access to the socket and topic, and lets them send messages and track presences.
 ///
-/// The type [`wingbeat_transport::Context`] is different: it belongs to the handler of a plain WebSocket connection,
-/// and knows no topics.
+/// Not to be confused with [`wingbeat_transport::Context`], which belongs to a raw WebSocket handler.
 ///
 /// ```
 /// # use serde_json::json;
@@ -50,9 +49,9 @@ use crate::worker::{ChannelSubscriptions, SubscribeError, post};
 ///
 /// # Ways to send
 ///
-/// Each method takes the name of an event and a payload, which is a JSON object or bytes. Methods with `event` in their
-/// name take a variant of your enum instead. To use a variant with another method, split it into name and payload with
-/// [`RawEvent::new`](crate::RawEvent::new).
+/// Each method takes an event name and a payload, which must be a JSON object or bytes. Methods with `event` in their
+/// name take a variant of your enum instead. To use a variant with another method, split it into a name and a payload
+/// with [`RawEvent::new`](crate::RawEvent::new).
 ///
 /// | to | from a channel: `Context` | from a room: `RoomContext` | from a route or job: [`EndpointHandle`] |
 /// |---|---|---|---|
@@ -60,17 +59,17 @@ use crate::worker::{ChannelSubscriptions, SubscribeError, post};
 /// | one client, as a reply | return an [`Outcome`], or keep the [`socket_ref`] | return an [`Outcome`] | [`SocketRef::reply`] |
 /// | one client, and wait for its answer | [`ask`](Self::ask) | through the member's channel | [`ChannelHandle::ask`] |
 /// | all members | [`broadcast`], [`try_broadcast`], [`broadcast_event`] | `broadcast`, `broadcast_event` | [`broadcast`](EndpointHandle::broadcast), [`broadcast_event`](EndpointHandle::broadcast_event) |
-/// | all but the sender | [`broadcast_from`], [`try_broadcast_from`], [`broadcast_event_from`] | `broadcast_from`, `broadcast_event_from` | [`broadcast_from`](EndpointHandle::broadcast_from) |
-/// | all members, and wait until the [history](crate::Endpoint::with_history) has it | [`broadcast_confirmed`] | no history keeps a room's messages | [`broadcast_confirmed`](EndpointHandle::broadcast_confirmed) |
+/// | all members except the sender | [`broadcast_from`], [`try_broadcast_from`], [`broadcast_event_from`] | `broadcast_from`, `broadcast_event_from` | [`broadcast_from`](EndpointHandle::broadcast_from) |
+/// | all members, and wait until the [history](crate::Endpoint::with_history) has it | [`broadcast_confirmed`] | a room's messages aren't stored in history | [`broadcast_confirmed`](EndpointHandle::broadcast_confirmed) |
 /// | the members on this node | through [`endpoint`] | through `endpoint` | [`local_broadcast`], [`local_broadcast_from`], [`local_broadcast_to`] |
 /// | the members on a named node | through [`endpoint`] | through `endpoint` | [`direct_broadcast`] |
 /// | another topic | through [`endpoint`] | through `endpoint` | each broadcast takes a topic |
-/// | **if the payload is invalid, or the event of a broadcast is [reserved](BroadcastError::Reserved)** | `try_*` and `broadcast_confirmed` return an error; the others panic | `try_*` return an error, and the others log it; pushes also at a reserved event | all return an error |
-/// | **if a worker's inbox is full, or the adapter refuses the message** | `try_*` and `broadcast_confirmed` return an error; other broadcasts log a warning, and other pushes end the channel with `phx_error` | members that miss it get `phx_error`, and join again | all return an error; a [`BroadcastError`] says who got the message |
-/// | **if the channel is still in `join`** | the message follows the `ok` reply, and is dropped without one; `broadcast_confirmed` returns an error | | |
+/// | **if the payload is invalid, or a broadcast's event is [reserved](BroadcastError::Reserved)** | `try_*` and `broadcast_confirmed` return an error; the others panic | `try_*` return an error, and the others log it; pushes also reject reserved events | all return an error |
+/// | **if a worker's inbox is full, or the adapter rejects the message** | `try_*` and `broadcast_confirmed` return an error; other broadcasts log a warning, and other pushes close the channel with `phx_error` | members that miss it receive `phx_error` and rejoin | all return an error; a [`BroadcastError`] tells you who received the message |
+/// | **if the channel is still in `join`** | the message is sent after the `ok` reply, or dropped if there is none; `broadcast_confirmed` returns an error | | |
 ///
-/// A panic ends only that channel, and its client joins again. Messages that a room sends through `endpoint`
-/// have no fixed order relative to its snapshots. `RoomContext` is in the crate `wingbeat-rooms`, which is
+/// A panic closes only that channel, and its client rejoins. Messages that a room sends through `endpoint` have no
+/// fixed order relative to its snapshots. `RoomContext` is in the `wingbeat-rooms` crate, which is re-exported as
 /// `wingbeat::rooms`.
 ///
 /// [`push`]: Self::push
@@ -135,7 +134,7 @@ impl RareChannelState {
 }
 
 impl<C: Channel> Context<C> {
-    /// The connected client, as [`Socket::connect`] returned it. A [renewal](Socket::reauth) may replace it.
+    /// Returns the socket that [`Socket::connect`] created for this client. A [renewal](Socket::reauth) can replace it.
     pub fn socket(&self) -> &C::Socket {
         if let Some(repeatable) = self.repeatable() {
             repeatable.note_socket_read();
@@ -143,7 +142,7 @@ impl<C: Channel> Context<C> {
         &self.client.socket
     }
 
-    /// The socket's id, as [`Socket::id`] returned it.
+    /// Returns the socket's ID, as provided by [`Socket::id`].
     pub fn socket_id(&self) -> Option<&str> {
         self.client.id.as_deref()
     }
@@ -162,20 +161,21 @@ impl<C: Channel> Context<C> {
         &self.client.endpoint().state
     }
 
-    /// The value that [`Routes::channel_with`](crate::Routes::channel_with) gave to this channel's route; `None` if
-    /// the route has no value of the type `T`. Every call looks up the route, so store a value that you need often in
-    /// the channel.
+    /// Returns the value that you passed to [`Routes::channel_with`](crate::Routes::channel_with) for this channel's
+    /// route, or `None` if the route has no value of type `T`.
+    ///
+    /// Each call looks up the route, so if you need the value often, store it in the channel.
     pub fn assigns<T: Any>(&self) -> Option<&T> {
         let route = self.client.mounted.routes.find(C::Socket::unscope(&self.topic))?;
         route.assigns.as_ref()?.downcast_ref()
     }
 
-    /// The topic joined.
+    /// Returns the topic that the client joined.
     pub fn topic(&self) -> &Topic {
         &self.topic
     }
 
-    /// The endpoint, for example to broadcast to other topics or to disconnect clients.
+    /// Returns a handle to the endpoint, which you can use to broadcast to other topics or to disconnect clients.
     ///
     /// ```
     /// # use serde_json::json;
@@ -189,18 +189,14 @@ impl<C: Channel> Context<C> {
         &self.client.mounted.endpoint
     }
 
-    /// A handle to this join, with which other tasks can send it messages.
+    /// Returns a handle that other tasks can use to send messages to this channel.
     pub fn handle(&self) -> ChannelHandle {
         let connection = self.client.connection.clone();
         let lineage = self.repeatable().map(RepeatableJoin::lineage);
         ChannelHandle { connection, instance: self.instance, author: self.author(), lineage }
     }
 
-    /// Calls [`Channel::handle_timeout`] once, when the time `after` has passed without an event from the client and
-    /// without an info. The next event or info cancels the timeout, and another `set_timeout` replaces it.
-    ///
-    /// An info that `join` sends to its own channel also cancels the timeout. Such a channel must set the timeout in
-    /// `handle_info`.
+    /// Schedules one call to [`Channel::handle_timeout`] for when the channel has been idle for the given duration.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -211,20 +207,16 @@ impl<C: Channel> Context<C> {
     /// cx.set_timeout(Duration::from_secs(3)); // `handle_timeout` can then broadcast that the user has stopped
     /// # }
     /// ```
+    ///
+    /// Any event from the client or info message cancels the timeout, and calling `set_timeout` again replaces it. This
+    /// includes an info message that `join` sends to its own channel, so such a channel must set the timeout in
+    /// `handle_info`.
     pub fn set_timeout(&mut self, after: Duration) {
         let alarm = Alarm::silence(self.client.connection.clone(), self.instance, after);
         self.rare.get_or_insert_default().alarms.silence = Some(alarm);
     }
 
-    /// Ends the channel at `at`, for example when the client's credentials expire. Another call replaces the time. The
-    /// client gets `phx_error` with `{"reason":"token_expired"}`, and npm `phoenix` then joins again with new params.
-    /// To renew the credentials without a new join, see [`Channel::reauth`]. All callbacks may call this, including
-    /// `join` and `reauth`.
-    ///
-    /// After the expiry, the channel handles no more messages of the client, and its presences are gone. A waiting
-    /// callback has [`MountOptions::shutdown_grace`](crate::MountOptions) to finish, and its pushes are dropped. A
-    /// `reauth` that is queued behind that callback does not renew the channel. If the time has passed when `join`
-    /// returns, the server refuses the join with the reason `token_expired`, and the client gets nothing of the topic.
+    /// Closes the channel at the given time, such as when the client's token expires.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -238,11 +230,23 @@ impl<C: Channel> Context<C> {
     /// # Ok(())
     /// # }
     /// ```
+    ///
+    /// The client receives `phx_error` with `{"reason":"token_expired"}`, and the `phoenix` npm package then rejoins
+    /// with new params. To let a client renew its token without rejoining, see [`Channel::reauth`].
+    ///
+    /// You can call this from any callback, including `join` and `reauth`. Each call replaces the previous expiry time.
+    /// If the time has already passed when `join` returns, the server rejects the join with the reason `token_expired`,
+    /// and the client receives no messages from the topic.
+    ///
+    /// # After the channel expires
+    /// The channel stops handling the client's messages, and its presences are removed. A callback that is suspended at
+    /// an `await` has [`MountOptions::shutdown_grace`](crate::MountOptions) to finish, but its pushes are dropped. A
+    /// `reauth` event that is queued behind that callback doesn't renew the channel.
     pub fn expire_at(&mut self, at: SystemTime) {
         self.expire_in(at.duration_since(SystemTime::now()).unwrap_or_default());
     }
 
-    /// As [`expire_at`](Self::expire_at), counted from now.
+    /// Like [`expire_at`](Self::expire_at), but takes a duration from now.
     pub fn expire_in(&mut self, after: Duration) {
         self.set_expiry(match ExpiryTime::now().checked_add(after) {
             Some(at) if C::ASKS_TO_RENEW => ExpiryPlan::AskThenEnd(at),
@@ -281,11 +285,11 @@ impl<C: Channel> Context<C> {
         self.rare.as_ref().and_then(|rare| rare.alarms.expiry.as_deref()).is_some_and(ChannelExpiry::has_passed)
     }
 
-    /// Returns a reference to the message being handled, so that any task can reply later. [`SocketRef`] has an
+    /// Returns a reference to the message being handled, so that any task can reply later. See [`SocketRef`] for an
     /// example.
     ///
     /// # Panics
-    /// Outside `handle_in`, because there is no message to reply to.
+    /// Panics if called outside `handle_in`, because there is no message to reply to.
     #[track_caller]
     pub fn socket_ref(&self) -> SocketRef {
         let CurrentMessage::Push(message_ref) = &self.request else {
@@ -304,13 +308,7 @@ impl<C: Channel> Context<C> {
         }
     }
 
-    /// Sends `event` to this client only. In `join`, the message follows the reply, and is dropped if the join is
-    /// refused.
-    ///
-    /// If the callback has waited and the inbox of its worker is full, the message cannot be sent. The server then logs
-    /// a warning, drops the channel's later pushes, cancels the callback when it next waits, and ends the channel with
-    /// [`Reason::Crashed`](crate::Reason::Crashed). The client gets `phx_error` and joins again, so it never misses a
-    /// message without knowing it.
+    /// Sends an event to this client only.
     ///
     /// ```
     /// # use serde_json::json;
@@ -321,19 +319,28 @@ impl<C: Channel> Context<C> {
     /// # }
     /// ```
     ///
+    /// If you call this in `join`, the message is sent after the join reply, or dropped if the join is rejected.
+    ///
+    /// # When the worker is overloaded
+    /// Once a callback has been suspended at an `await`, its pushes go through the worker's inbox. If that inbox is
+    /// full, the server logs a warning, drops this push and all later ones, and cancels the callback when it's next
+    /// suspended. The channel then closes with [`Reason::Crashed`](crate::Reason::Crashed). The client receives
+    /// `phx_error` and rejoins, so it never misses a message silently.
+    ///
     /// # Panics
-    /// If the message cannot be encoded, which ends the channel. Version 2 of the protocol needs a `payload` that is a
-    /// JSON object or bytes; with bytes, the topic and the event may have at most 255 bytes each.
+    /// Panics if the message can't be encoded, which closes the channel. In version 2 of the protocol, `payload` must
+    /// be a JSON object or bytes. With bytes, the topic and the event are limited to 255 bytes each. In version 1,
+    /// `payload` can be any JSON value, but not bytes.
     #[track_caller]
     pub fn push(&self, event: &str, payload: impl IntoPayload) {
         self.push_payload(event, &payload_or_panic(payload));
     }
 
-    /// As [`push`](Self::push), but returns an error instead of ending the channel.
+    /// Like [`push`](Self::push), but returns an error instead of closing the channel.
     ///
     /// # Errors
-    /// The payload is neither a JSON object nor bytes, the client's serializer cannot encode the message, or the inbox
-    /// of the connection's worker is full. The client misses the message then.
+    /// Returns an error if the payload is neither a JSON object nor bytes, the client's serializer can't encode the
+    /// message, or the worker's inbox is full. The client doesn't receive the message in these cases.
     pub fn try_push(&self, event: &str, payload: impl IntoPayload) -> Result<(), PushError> {
         let payload = payload.into_payload().map_err(EncodeError::from)?;
         Ok(self.try_send(self.encode_push(event, &payload)?, None)?)
@@ -410,11 +417,7 @@ impl<C: Channel> Context<C> {
         stop_at_next_wait();
     }
 
-    /// Sends `event` to all subscribers of this topic on all nodes, including this client. If the broadcast does not
-    /// reach all of them, the endpoint logs a warning, at most one a second. If a
-    /// [history](crate::Endpoint::with_history) should have kept it, the topic's clients also get a gap.
-    ///
-    /// In `join`, the broadcast follows the reply, and is dropped if the join is refused.
+    /// Sends an event to all members and subscribers of this topic on all nodes, including this client.
     ///
     /// ```
     /// # use serde_json::json;
@@ -424,16 +427,21 @@ impl<C: Channel> Context<C> {
     /// # }
     /// ```
     ///
+    /// If you call this in `join`, the broadcast is sent after the join reply, or dropped if the join is rejected.
+    ///
+    /// If the broadcast can't be delivered to everyone, the server logs a warning, at most once per second. If the
+    /// broadcast should have been stored in a [history](crate::Endpoint::with_history), the server also reports a gap
+    /// to the topic's clients.
+    ///
     /// # Panics
-    /// If the payload is neither a JSON object nor bytes, or the event is [reserved](BroadcastError::Reserved). The
-    /// panic ends the channel.
+    /// Panics if the payload is neither a JSON object nor bytes, or if the event is
+    /// [reserved](BroadcastError::Reserved). The panic closes the channel.
     #[track_caller]
     pub fn broadcast(&self, event: &str, payload: impl IntoPayload) {
         self.finish_broadcast(event, self.try_broadcast(event, object_or_panic(payload)));
     }
 
-    /// As [`broadcast`](Self::broadcast), but returns an error instead of panicking. If the broadcast does not reach
-    /// all subscribers, this logs the same warning, and returns an error instead of sending a gap.
+    /// Like [`broadcast`](Self::broadcast), but returns an error instead of panicking.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -446,18 +454,23 @@ impl<C: Channel> Context<C> {
     /// # }
     /// ```
     ///
+    /// If the broadcast can't be delivered to everyone, this method logs the same warning, but returns an error instead
+    /// of reporting a gap.
+    ///
     /// # Errors
-    /// As [`EndpointHandle::broadcast`]. In `join`, only an invalid payload or event is an error, because the broadcast
-    /// is sent later.
+    /// Returns the same errors as [`EndpointHandle::broadcast`]. In `join`, the broadcast is sent later, so only an
+    /// invalid payload or event causes an error.
     pub fn try_broadcast(&self, event: &str, payload: impl IntoPayload) -> Result<(), BroadcastError> {
         self.broadcast_except(None, event, payload)
     }
 
-    /// As [`try_broadcast`](Self::try_broadcast), but also waits until the message can no longer be lost: see
-    /// [`EndpointHandle::broadcast_confirmed`].
+    /// Like [`try_broadcast`](Self::try_broadcast), but also waits until the message can no longer be lost.
+    ///
+    /// See [`EndpointHandle::broadcast_confirmed`] for details.
     ///
     /// # Errors
-    /// As [`EndpointHandle::broadcast_confirmed`], and [`BroadcastError::Joining`] in `join`.
+    /// Returns the same errors as [`EndpointHandle::broadcast_confirmed`], or [`BroadcastError::Joining`] if called in
+    /// `join`.
     pub async fn broadcast_confirmed(&self, event: &str, payload: impl IntoPayload) -> Result<(), BroadcastError> {
         if !self.has_joined {
             return Err(BroadcastError::Joining);
@@ -468,7 +481,7 @@ impl<C: Channel> Context<C> {
         self.endpoint().pubsub().broadcast_confirmed(&self.topic, event, payload).await
     }
 
-    /// As [`broadcast`](Self::broadcast), but not to this client.
+    /// As [`broadcast`](Self::broadcast), but skips this client.
     ///
     /// ```
     /// # use serde_json::json;
@@ -482,7 +495,7 @@ impl<C: Channel> Context<C> {
         self.finish_broadcast(event, self.try_broadcast_from(event, object_or_panic(payload)));
     }
 
-    /// As [`try_broadcast`](Self::try_broadcast), but not to this client.
+    /// As [`try_broadcast`](Self::try_broadcast), but skips this client.
     ///
     /// # Errors
     /// As [`try_broadcast`](Self::try_broadcast).
@@ -524,11 +537,8 @@ impl<C: Channel> Context<C> {
         })
     }
 
-    /// Subscribes this channel to another topic, until the channel ends or [unsubscribes](Self::unsubscribe).
-    /// Broadcasts to that topic arrive in [`handle_info`](Channel::handle_info) as a [`Broadcast`](crate::Broadcast). A
-    /// channel that subscribes twice gets them twice. It may also subscribe to its own topic. `join` may call this. If
-    /// the adapter routes by topic, broadcasts of other nodes arrive once the broker has the subscription;
-    /// [`flush`](crate::EndpointHandle::flush) waits for that.
+    /// Subscribes this channel to a topic, so that it receives the topic's broadcasts in
+    /// [`handle_info`](Channel::handle_info).
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -544,9 +554,16 @@ impl<C: Channel> Context<C> {
     /// # }
     /// ```
     ///
+    /// Each message arrives as a [`Broadcast`](crate::Broadcast). The subscription lasts until the channel closes or
+    /// [unsubscribes](Self::unsubscribe). You can subscribe in `join`, and a channel can subscribe to its own topic. If
+    /// you subscribe to a topic twice, you receive each broadcast twice.
+    ///
+    /// If the adapter routes messages by topic, broadcasts from other nodes start arriving once the subscription has
+    /// reached the broker. To wait for that, call [`flush`](crate::EndpointHandle::flush).
+    ///
     /// # Errors
-    /// The channel already has its [maximum of subscriptions](crate::MountOptions::with_max_subscriptions), or
-    /// the inbox of its worker is full.
+    /// Returns an error if the channel has reached its [subscription
+    /// limit](crate::MountOptions::with_max_subscriptions), or if its worker's inbox is full.
     pub fn subscribe(&mut self, topic: impl Into<Topic>) -> Result<(), SubscribeError> {
         let topic = topic.into();
         if !self.repeatable_mut().is_some_and(|repeatable| repeatable.take_earlier_subscription(&topic)) {
@@ -566,7 +583,7 @@ impl<C: Channel> Context<C> {
         subscriptions.get_or_insert_with(|| Box::new(pubsub.channel_subscriptions(me))).subscribe(topic, max)
     }
 
-    /// Ends all subscriptions of this channel to `topic`. Earlier broadcasts may still arrive.
+    /// Cancels all of this channel's subscriptions to `topic`. Broadcasts that were sent earlier may still arrive.
     pub fn unsubscribe(&mut self, topic: &str) {
         if let Some(subscriptions) = self.rare.as_mut().and_then(|rare| rare.subscriptions.as_mut()) {
             subscriptions.unsubscribe(topic);
@@ -634,7 +651,7 @@ impl<C: Channel> Drop for Context<C> {
     }
 }
 
-/// A push was not sent.
+/// The error returned when a push can't be sent.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum PushError {

@@ -7,8 +7,7 @@ use super::{Channel, Context};
 use crate::payload::event_or_panic;
 
 impl<C: Channel> Context<C> {
-    /// As [`push`](Self::push), for a variant of an enum with `#[serde(tag = "event", content = "payload")]`. To use an
-    /// enum with any other method that takes an event and a payload, see [`RawEvent::new`].
+    /// Like [`push`](Self::push), but takes the event and payload from an enum variant.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -23,22 +22,25 @@ impl<C: Channel> Context<C> {
     /// # }
     /// ```
     ///
+    /// The enum must have the attribute `#[serde(tag = "event", content = "payload")]`. To use such an enum with any
+    /// other method that takes an event and a payload, see [`RawEvent::new`].
+    ///
     /// # Panics
-    /// As [`push`](Self::push), and if `event` is not such a variant.
+    /// Panics in the same cases as [`push`](Self::push), or if `event` isn't a variant of such an enum.
     #[track_caller]
     pub fn push_event(&self, event: impl Serialize) {
         let RawEvent { event, payload } = event_or_panic(event);
         self.push(&event, payload);
     }
 
-    /// As [`broadcast`](Self::broadcast), for an enum as in [`push_event`](Self::push_event).
+    /// As [`broadcast`](Self::broadcast), but takes an enum variant. See [`push_event`](Self::push_event).
     #[track_caller]
     pub fn broadcast_event(&self, event: impl Serialize) {
         let RawEvent { event, payload } = event_or_panic(event);
         self.broadcast(&event, payload);
     }
 
-    /// As [`broadcast_from`](Self::broadcast_from), for an enum as in [`push_event`](Self::push_event).
+    /// As [`broadcast_from`](Self::broadcast_from), but takes an enum variant. See [`push_event`](Self::push_event).
     #[track_caller]
     pub fn broadcast_event_from(&self, event: impl Serialize) {
         let RawEvent { event, payload } = event_or_panic(event);

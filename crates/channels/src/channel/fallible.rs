@@ -17,12 +17,7 @@ use crate::refusal::Refusal;
 use crate::socket::Socket;
 use crate::token::TokenError;
 
-/// A [`Channel`] whose callbacks return a `Result`, so that `?` works in them. Implement either this trait or
-/// [`Channel`]; [`Routes::channel`](crate::Routes::channel) mounts both.
-///
-/// If a callback fails, the client gets the reply `error`, and the channel continues. [`Error`](Self::Error) determines
-/// what the client is told. `Box<dyn Error + Send + Sync>` accepts every error: the client gets the payload of a
-/// [`Refusal`], and for unexpected errors only the reason `internal error`, while the server logs the error.
+/// A [`Channel`] whose callbacks return a `Result`, so you can use the `?` operator in them.
 ///
 /// ```
 /// # use wingbeat_channels::{Context, Joined, Outcome, Payload, Refusal, Socket, Topic, TryChannel};
@@ -58,6 +53,20 @@ use crate::token::TokenError;
 ///     }
 /// }
 /// ```
+///
+/// Implement either this trait or [`Channel`]. [`Routes::channel`](crate::Routes::channel) accepts both.
+///
+/// If a callback returns an error, the client receives an `error` reply, and the channel keeps running. The
+/// [`Error`](Self::Error) type determines what the reply contains. With `Box<dyn Error + Send + Sync>`, which accepts
+/// any error, the server chooses the reason in the reply as follows:
+///
+/// | error | reason |
+/// |---|---|
+/// | a [`Refusal`] | the reason in the `Refusal`, along with the rest of its payload |
+/// | an error from `payload.parse()` | `invalid payload` |
+/// | an error from `tokens().verify` | the error message, such as `token has expired` |
+/// | an error from `join_presence` or `track` because the presence list is full | `too many presences` |
+/// | any other error | `internal error`; the cause appears only in the server log |
 // This is a separate trait, because `Channel::handle_in` cannot accept both an `Outcome` and a `Result`. If `Channel`
 // declared a more general return type, every implementation that returns an `Outcome` would get the warning
 // `refining_impl_trait`.
@@ -72,8 +81,8 @@ pub trait TryChannel: Sized + Send + 'static {
     /// As [`Channel::In`].
     type In: FromEvent + Send;
 
-    /// The error of the callbacks: [`Refusal`], `Box<dyn Error + Send + Sync>`, or a type of your own that converts
-    /// into a [`Refusal`].
+    /// The error type that the callbacks return. Use [`Refusal`], `Box<dyn Error + Send + Sync>`, or a type of your own
+    /// that converts into a [`Refusal`].
     type Error: Into<Refusal> + Send;
 
     /// As [`Channel::INTERCEPT`].
@@ -88,14 +97,14 @@ pub trait TryChannel: Sized + Send + 'static {
     /// As [`Channel::LOG_HANDLE_IN`].
     const LOG_HANDLE_IN: Option<Level> = Some(Level::DEBUG);
 
-    /// As [`Channel::join`]; an error refuses the join.
+    /// Like [`Channel::join`], but rejects the join with your own error type.
     fn join(
         topic: &Topic,
         payload: Payload,
         cx: &mut Context<Self>,
     ) -> impl Future<Output = Result<Joined<Self>, Self::Error>> + Send;
 
-    /// As [`Channel::handle_in`]; if it returns an error, the client gets the reply `error`.
+    /// Like [`Channel::handle_in`], but can return an error, which the client receives as an `error` reply.
     fn handle_in(
         &mut self,
         event: Self::In,
@@ -108,7 +117,8 @@ pub trait TryChannel: Sized + Send + 'static {
         async { Delivery::Pass }
     }
 
-    /// As [`Channel::handle_info`]; an error is logged, because there is no message to reply to.
+    /// Like [`Channel::handle_info`], but can return an error. The server logs it, because there is no push to reply
+    /// to.
     fn handle_info(
         &mut self,
         info: Info,
@@ -123,7 +133,7 @@ pub trait TryChannel: Sized + Send + 'static {
         async { Ok(Outcome::NoReply) }
     }
 
-    /// As [`Channel::handle_timeout`]; an error is logged.
+    /// Like [`Channel::handle_timeout`], but can return an error, which the server logs.
     fn handle_timeout(&mut self, cx: &mut Context<Self>) -> impl Future<Output = Result<Outcome, Self::Error>> + Send {
         let _ = cx;
         async { Ok(Outcome::NoReply) }
@@ -135,8 +145,10 @@ pub trait TryChannel: Sized + Send + 'static {
         async { Err(Refusal::reason("reauth is not supported")) }
     }
 
-    /// As [`Channel::handle_socket_renewal`]. It cannot return an error: a channel continues after an error, so its
-    /// client would keep rights that the renewal has taken away.
+    /// See [`Channel::handle_socket_renewal`].
+    ///
+    /// This callback can't return an error. A channel keeps running after an error, so its client would keep
+    /// permissions that the renewal had taken away.
     fn handle_socket_renewal(&mut self, cx: &mut Context<Self>) -> impl Future<Output = Outcome> + Send {
         let _ = cx;
         async { Outcome::NoReply }

@@ -20,7 +20,7 @@ use crate::worker::{CheckedUpTo, LocalDelivery, post};
 /// How long [`ChannelHandle::call`] waits for an answer, as Elixir's `GenServer.call` does.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A handle to one join, for use in any task. Cloning is cheap, and a handle does not keep the channel alive.
+/// A handle for sending messages to one channel from any task.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -35,6 +35,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// });
 /// # }
 /// ```
+///
+/// The handle is cheap to clone, and doesn't keep the channel alive.
 #[derive(Clone, Debug)]
 pub struct ChannelHandle {
     pub(super) connection: ConnectionHandle,
@@ -46,16 +48,18 @@ pub struct ChannelHandle {
 }
 
 impl ChannelHandle {
-    /// Sends `info` to the channel's [`handle_info`](crate::Channel::handle_info) and does not wait, like Elixir's
-    /// `cast`. To get an answer, use [`call`](Self::call). An info that is sent during `join` arrives after the reply
-    /// to the join. If the channel has ended, the info is dropped.
+    /// Sends an info message to the channel's [`handle_info`](crate::Channel::handle_info) without waiting for it.
     ///
-    /// While a callback of the channel waits, up to 16,384 infos and broadcasts can queue up. One more ends the channel
-    /// with `phx_error`, although this method returns `Ok`. To send many infos, use `call`, which waits.
+    /// This corresponds to `cast` in Elixir. If you need an answer, use [`call`](Self::call) instead. A message that
+    /// you send during `join` arrives after the join reply. If the channel has closed, the message is dropped.
+    ///
+    /// While one of the channel's callbacks is running, up to 16,384 info messages and broadcasts can be queued. Above
+    /// that limit, the channel closes with `phx_error`, even though this method returns `Ok`. To send many messages,
+    /// use `call`, which waits for each one.
     ///
     /// # Errors
-    /// The worker has stopped, its inbox is full, or a [renewal](crate::Socket::reauth) has repeated the `join` that took
-    /// this handle.
+    /// Returns an error if the worker has stopped, if its inbox is full, or if this handle was created in a `join` that
+    /// a [renewal](crate::Socket::reauth) has since repeated.
     pub fn info(&self, info: impl std::any::Any + Send) -> Result<(), SendError> {
         let mut info = Info::new(info);
         if let Some(lineage) = &self.lineage {
@@ -69,9 +73,7 @@ impl ChannelHandle {
         MemberId { connection: self.connection.id(), instance: self.instance }
     }
 
-    /// Sends the channel a question and waits for the answer, for up to 5 s. `question` creates the value that arrives
-    /// in [`handle_info`](crate::Channel::handle_info). The channel answers through the [`Caller`] in it, at once or
-    /// later:
+    /// Sends a request to the channel and waits up to 5 s for the answer.
     ///
     /// ```
     /// use wingbeat_channels::{Caller, CallError, ChannelHandle};
@@ -83,13 +85,17 @@ impl ChannelHandle {
     /// }
     /// ```
     ///
-    /// The question waits until the channel's current callback has ended. So a channel that calls itself in a callback
-    /// never gets an answer.
+    /// The `question` closure builds the value that arrives in [`handle_info`](crate::Channel::handle_info). Include
+    /// the [`Caller`] in that value, so that the channel can use it to answer, either immediately or later.
     ///
-    /// The first poll of the future sends the question. Dropping the future after that does not cancel the question.
+    /// The request is queued until the channel's current callback returns, so a channel that calls itself from a
+    /// callback never gets an answer.
+    ///
+    /// The request is sent when the future is first polled. Dropping the future after that doesn't cancel it.
     ///
     /// # Errors
-    /// Returns [`CallError::Unanswered`] as soon as the channel has ended without an answer.
+    /// Returns an error if the request can't be sent or times out. If the channel closes without answering, returns
+    /// [`CallError::Unanswered`] immediately.
     pub async fn call<R, Q>(&self, question: impl FnOnce(Caller<R>) -> Q) -> Result<R, CallError>
     where
         R: Send + 'static,
@@ -98,7 +104,7 @@ impl ChannelHandle {
         self.call_within(CALL_TIMEOUT, question).await
     }
 
-    /// As [`call`](Self::call), and waits for up to `limit`.
+    /// As [`call`](Self::call), but waits up to `limit` for the answer.
     ///
     /// # Errors
     /// As [`call`](Self::call).
@@ -126,7 +132,7 @@ impl From<&ChannelHandle> for SubscriberId {
     }
 }
 
-/// The caller that waits for an answer of type `R`. Dropping this tells the caller that there is no answer.
+/// Answers a [`ChannelHandle::call`] with a value of type `R`.
 ///
 /// ```
 /// # use wingbeat_channels::*;
@@ -139,22 +145,24 @@ impl From<&ChannelHandle> for SubscriberId {
 /// }
 /// # }
 /// ```
+///
+/// If you drop the `Caller`, the call fails with [`CallError::Unanswered`].
 #[derive(Debug)]
 pub struct Caller<R>(oneshot::Sender<R>);
 
 impl<R> Caller<R> {
-    /// Sends the answer. Does nothing if the caller no longer waits.
+    /// Sends the answer. Does nothing if the caller has stopped waiting.
     pub fn answer(self, answer: R) {
         let _ = self.0.send(answer);
     }
 
-    /// Whether the caller no longer waits.
+    /// Returns whether the caller has stopped waiting.
     pub fn is_gone(&self) -> bool {
         self.0.is_closed()
     }
 }
 
-/// Why a call has no answer.
+/// The error returned when a call to a channel isn't answered.
 ///
 /// ```
 /// # use wingbeat_channels::*;
@@ -171,13 +179,13 @@ impl<R> Caller<R> {
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {
-    /// The question was not sent: the worker has stopped, or its inbox is full.
+    /// The request wasn't sent, because the worker has stopped or its inbox is full.
     #[error("the call did not reach the channel: {0}")]
     Send(#[from] SendError),
-    /// The channel has ended, or has dropped the question.
+    /// The channel closed, or dropped the request without answering.
     #[error("the channel has ended or does not answer this call")]
     Unanswered,
-    /// No answer came in time. A later answer is dropped.
+    /// No answer arrived before the timeout. A late answer is dropped.
     #[error("no answer within {0:?}")]
     TimedOut(Duration),
 }
@@ -217,13 +225,14 @@ pub struct SocketRef {
 }
 
 impl SocketRef {
-    /// Sends a reply. `Ok` means that the reply is in the inbox of the connection's worker. The worker drops the reply
-    /// if the connection is closed by then, or if the client was kicked or has expired. A client that has left the
-    /// channel ignores the reply.
+    /// Sends a reply to the client's message.
+    ///
+    /// `Ok` means that the reply is in the worker's inbox. The worker drops the reply if the connection has closed by
+    /// then, or if the client was kicked or has expired. A client that has left the channel ignores the reply.
     ///
     /// # Errors
-    /// The worker has stopped, its inbox is full, or the client's serializer cannot encode the reply. The client then
-    /// has no reply yet, so you can try again.
+    /// Returns an error if the worker has stopped, its inbox is full, or the client's serializer can't encode the
+    /// reply. Nothing was sent in these cases, so you can retry.
     pub fn reply(&self, reply: Reply) -> Result<(), ReplyError> {
         let topic = Name::from(self.topic.as_str());
         let outgoing = Outgoing::Reply {
@@ -244,7 +253,7 @@ impl SocketRef {
     }
 }
 
-/// A late reply was not sent.
+/// The error returned when [`SocketRef::reply`] can't send a reply.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum ReplyError {

@@ -37,7 +37,7 @@ use crate::refusal::Refusal;
 use crate::socket::{TypedClient, story};
 use crate::telemetry::{Verdict, Watch};
 
-/// A successful join: the channel, and the reply to the client.
+/// The result of a successful join, which holds the new channel and the join reply.
 ///
 /// ```
 /// # use serde_json::json;
@@ -59,17 +59,15 @@ pub struct Joined<C> {
 }
 
 impl<C: Channel> Joined<C> {
-    /// Replies to the join with `reply`.
+    /// Accepts the join and sends `reply` to the client.
     ///
     /// # Panics
-    /// If `reply` cannot be serialized. The client then gets the error `join crashed`.
+    /// Panics if `reply` can't be serialized. The client then receives the error `join crashed`.
     pub fn with(channel: C, reply: impl IntoPayload) -> Self {
         Self { channel, reply: Some(payload_or_panic(reply)), deaf_to: &[] }
     }
 
-    /// Sets the events whose broadcasts this client does not get, for example because it may not see them. Filtering
-    /// does not wake the channel, and [`handle_out`](Channel::handle_out) does not run for these events, either.
-    /// Default: none.
+    /// Hides broadcasts of the given events from this client, for example because it isn't allowed to see them.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -78,6 +76,9 @@ impl<C: Channel> Joined<C> {
     /// Ok(if is_moderator { joined } else { joined.deaf_to(&["reported"]) })
     /// # }
     /// ```
+    ///
+    /// By default, no events are hidden. The server filters these events without waking the channel, so
+    /// [`handle_out`](Channel::handle_out) doesn't run for them.
     #[must_use]
     pub fn deaf_to(self, events: &'static [&'static str]) -> Self {
         Self { deaf_to: events, ..self }

@@ -57,7 +57,7 @@ use crate::reason::Reason;
 use crate::refusal::Refusal;
 use crate::socket::Socket;
 
-/// One client that has joined one topic. Its callbacks run one at a time, in order, so `&mut self` needs no lock.
+/// Handles one client's messages in one topic.
 ///
 /// ```
 /// # use serde_json::json;
@@ -98,70 +98,90 @@ use crate::socket::Socket;
 /// }
 /// ```
 ///
-/// Write the callbacks as `async fn`. A callback that does not wait runs directly on the worker of its connection. One
-/// that waits continues as a task, and further messages for this topic wait in a queue, see
-/// [`MountOptions::max_waiting_bytes`](crate::MountOptions). **A callback that blocks its thread stalls every
-/// connection of its worker**: use `tokio::task::spawn_blocking` for blocking calls.
+/// Write the callbacks as `async fn`. A channel runs one callback at a time, in order, so you don't need a lock to
+/// access its fields.
 ///
-/// When the connection ends, a waiting callback may continue for [`MountOptions::shutdown_grace`](crate::MountOptions)
-/// (5 s). A drain waits for the channel in both of these cases:
+/// # Waiting and blocking
+/// A callback starts directly on the connection's worker thread. If it has to wait at an `await`, it continues as a
+/// task, and the client's later messages to this topic are queued until it returns. See
+/// [`MountOptions::max_waiting_bytes`](crate::MountOptions) for the limit on that queue.
 ///
-/// - The callback finishes in time. The channel then handles its queued events and infos, for up to 60 s, or in a
-///   drain for one grace period. Then `terminate` runs. Each of these callbacks has a grace period of its own.
-/// - The callback takes longer. The server drops it at its `await` and logs a warning. `terminate` does not run.
+/// **Never block in a callback**, because that stalls every connection on the worker. Run blocking calls in
+/// `tokio::task::spawn_blocking`.
+///
+/// # When the connection closes
+/// A callback that is still running has a grace period to finish. This period is
+/// [`MountOptions::shutdown_grace`](crate::MountOptions), which is 5 s by default.
+///
+/// - If the callback finishes in time, the channel handles its queued events and info messages for up to 60 s, or for
+///   one grace period during a drain. Then `terminate` runs. Each of these callbacks gets its own grace period.
+/// - If the callback takes longer, the server cancels it at its `await`, logs a warning, and skips `terminate`.
+///
+/// In both cases, a drain waits for the channel.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a channel",
     note = "a channel has a `Socket` type, an `In` type (a serde enum tagged `event`/`payload`, or `RawEvent`), `join` and `handle_in`"
 )]
 pub trait Channel: Sized + Send + 'static {
-    /// The socket whose clients join this channel.
+    /// The socket type whose clients can join this channel.
     type Socket: Socket;
 
-    /// What a client may push: an enum with `#[serde(tag = "event", content = "payload")]`, or
-    /// [`RawEvent`](wingbeat_phoenix::RawEvent). An event that does not fit ends the channel with `phx_error`, or gets
-    /// an [`error` that names the field](crate::MountOptions::with_payload_errors).
+    /// The events that a client can push.
     ///
-    /// To save time, the server usually leaves the check of the JSON to this type. So if you write a `Deserialize`
-    /// yourself, it must return the errors of its deserializer, or it may accept a malformed payload. It should have no
-    /// side effects, because the server reads a payload again after an error or a panic.
+    /// Use an enum with `#[serde(tag = "event", content = "payload")]`, or [`RawEvent`](wingbeat_phoenix::RawEvent) to
+    /// accept any event. An unknown event or an invalid payload closes the channel with `phx_error`, unless you
+    /// configure the server to [reply with an error](crate::MountOptions::with_payload_errors) instead.
+    ///
+    /// # Custom deserializers
+    /// To avoid parsing twice, the server usually relies on this type to validate the JSON. If you implement
+    /// `Deserialize` yourself, propagate the deserializer's errors, or you may accept a malformed payload. Avoid side
+    /// effects too, because the server parses the payload again after an error or a panic.
     ///
     /// Some types are less strict than JSON. For example, a field that holds bytes accepts a string with an unescaped
-    /// line break, for which Phoenix would close the connection.
+    /// line break, whereas Phoenix would close the connection.
     type In: FromEvent + Send;
 
-    /// The events whose broadcasts go through [`handle_out`](Self::handle_out) before the client gets them. All other
-    /// broadcasts go directly to the connection, without waking the channel. Default: none.
+    /// The events whose broadcasts pass through [`handle_out`](Self::handle_out) before they reach the client.
+    ///
+    /// Default: none. All other broadcasts go directly to the connection, without waking the channel.
     const INTERCEPT: &'static [&'static str] = &[];
 
     /// Whether the server asks the client for new credentials before the channel [expires](Context::expire_at).
-    /// Wingbeat's clients then call the function that makes the payload of their join, and send its result to
-    /// [`reauth`](Self::reauth). Default: no.
+    ///
+    /// Default: `false`. When asked, Wingbeat's clients call the function that provided their join payload, and send
+    /// its result to [`reauth`](Self::reauth).
     const ASKS_TO_RENEW: bool = false;
 
-    /// At which level joins are logged. Default: info. `None`: not at all. Topics that begin with `phoenix` are never
-    /// logged.
+    /// The log level for joins, or `None` to disable this logging.
+    ///
+    /// Default: info. Joins to topics that start with `phoenix` are never logged.
     const LOG_JOIN: Option<Level> = Some(Level::INFO);
 
-    /// At which level events that were handled are logged. Default: debug. `None`: not at all.
+    /// The log level for handled events, or `None` to disable this logging. Default: debug.
     const LOG_HANDLE_IN: Option<Level> = Some(Level::DEBUG);
 
-    /// Admits the client to `topic` and returns its channel, or refuses with a reason that the client receives.
+    /// Accepts a client into `topic` and returns its channel, or rejects the client with a reason.
     ///
-    /// The reply is the first message of the topic. So the [pushes](Context::push), [broadcasts](Context::broadcast)
-    /// and [presence](Context::join_presence) of `join` take effect right after the `ok` reply, in order, and before
-    /// any other callback. Only the list of presences comes last. They are dropped if the join is refused, or if the
-    /// client is gone before the reply. In the second case, the channel still handles its queued messages, and runs
-    /// `terminate`.
+    /// This callback also runs when a [renewal replaces the socket](Socket::reauth).
     ///
-    /// `join` also runs when a [renewal replaces the socket](Socket::reauth).
+    /// # Sending messages from `join`
+    /// The join reply is always the channel's first message. Any [pushes](Context::push),
+    /// [broadcasts](Context::broadcast) and [presences](Context::join_presence) from `join` take effect right after the
+    /// `ok` reply, in order, and before any other callback runs. The one exception to this order is the presence list,
+    /// which is sent last.
     ///
-    /// **The client gets only the broadcasts that come after the reply.** So if `join` reads state for the reply or
-    /// for a push, the client misses a change that happens between that read and the reply. There are two ways to avoid
-    /// this:
+    /// These messages are dropped if the join is rejected, or if the client is gone before the reply is sent. In the
+    /// second case, the channel still handles its queued messages and runs `terminate`.
     ///
-    /// - Keep the state in a room. A member gets a snapshot, and then every later broadcast.
-    /// - Read the state in [`handle_info`](Self::handle_info), as below. By then the client receives broadcasts. Give
-    ///   each change a version, so that the client can drop the broadcasts that the state already contains.
+    /// # Loading state without missing an update
+    /// **The client receives only the broadcasts that are sent after the reply.** If `join` reads state to include in
+    /// the reply or in a push, the client misses any change between that read and the reply. There are two ways to
+    /// avoid this race:
+    ///
+    /// - Keep the state in a room. Each member receives a snapshot, followed by every later broadcast.
+    /// - Read the state in [`handle_info`](Self::handle_info), as shown below. By then, the client is receiving
+    ///   broadcasts. Give each change a version number, so that the client can skip the changes that the state already
+    ///   includes.
     ///
     /// ```
     /// # use serde_json::{Value, json};
@@ -199,20 +219,23 @@ pub trait Channel: Sized + Send + 'static {
     /// Handles an `event` that the client pushed. To use `?` here, implement [`TryChannel`] instead.
     fn handle_in(&mut self, event: Self::In, cx: &mut Context<Self>) -> impl Future<Output = Outcome> + Send;
 
-    /// Decides what the client gets of a broadcast whose event is in [`INTERCEPT`](Self::INTERCEPT). Default: the
-    /// client gets the broadcast unchanged. The result is sent as a push, with the client's `join_ref`.
+    /// Decides what this client receives when an event in [`INTERCEPT`](Self::INTERCEPT) is broadcast.
     ///
-    /// This callback runs for every member. If many members get the same payload, compute it with
-    /// [`Intercepted::once`]. A broadcast that the channel has sent itself arrives here after the current callback, in
-    /// order with the channel's other messages.
+    /// By default, the client receives the broadcast unchanged. The result is sent as a push, with the client's
+    /// `join_ref`.
+    ///
+    /// This callback runs once for every member. If many members receive the same payload, build it with
+    /// [`Intercepted::once`]. If the channel sent the broadcast itself, the broadcast arrives here after the current
+    /// callback returns, in order with the channel's other messages.
     fn handle_out(&mut self, broadcast: &Intercepted, cx: &mut Context<Self>) -> impl Future<Output = Delivery> + Send {
         let _ = (broadcast, cx);
         async { Delivery::Pass }
     }
 
-    /// Handles a message that was sent through a [`ChannelHandle`], or a [`Broadcast`](crate::Broadcast) to a topic
-    /// that the channel has [subscribed](Context::subscribe) to. There is no message of the client to reply to, so a
-    /// reply in the outcome is dropped.
+    /// Handles an info message from a [`ChannelHandle`], or a [`Broadcast`](crate::Broadcast) from a
+    /// [subscription](Context::subscribe).
+    ///
+    /// There is no client message to reply to, so any reply in the outcome is dropped.
     fn handle_info(&mut self, info: Info, cx: &mut Context<Self>) -> impl Future<Output = Outcome> + Send {
         let _ = info;
         warn_throttled!(
@@ -223,32 +246,40 @@ pub trait Channel: Sized + Send + 'static {
         async { Outcome::NoReply }
     }
 
-    /// Runs when no message has come for the time that [`Context::set_timeout`] set.
+    /// Runs when the channel has been idle for the duration passed to [`Context::set_timeout`].
     fn handle_timeout(&mut self, cx: &mut Context<Self>) -> impl Future<Output = Outcome> + Send {
         let _ = cx;
         async { Outcome::NoReply }
     }
 
-    /// Lets a client that sends the event `reauth` stay longer: check its new credentials in `payload` and call
-    /// [`Context::expire_at`]. The client gets the reply `ok`, or `error` with the refusal; the old expiry then still
-    /// applies. The event waits behind a running callback like any other, and is too late if the channel expires
-    /// meanwhile: clients should send it well before. See [`ASKS_TO_RENEW`](Self::ASKS_TO_RENEW).
+    /// Handles a client's request to renew this channel before it expires.
     ///
-    /// This is called only if the channel has an expiry. Otherwise `reauth` is an event like any other.
+    /// The client sends its new credentials in a `reauth` event. Verify them in `payload`, and call
+    /// [`Context::expire_at`] with the new expiry time. If you return `Ok`, the client receives an `ok` reply.
+    /// Otherwise, it receives an `error` reply with your rejection, and the old expiry time still applies.
+    ///
+    /// Like any other event, `reauth` is queued behind a running callback. It has no effect if the channel expires in
+    /// the meantime, so clients should send it well in advance. See [`ASKS_TO_RENEW`](Self::ASKS_TO_RENEW).
+    ///
+    /// The server calls this method only if the channel has an expiry time. Otherwise, it treats `reauth` as an
+    /// ordinary event.
     fn reauth(&mut self, payload: Payload, cx: &mut Context<Self>) -> impl Future<Output = Result<(), Refusal>> + Send {
         let _ = (payload, cx);
         async { Err(Refusal::reason("reauth is not supported")) }
     }
 
-    /// Runs after your own [`Socket::reauth`] has accepted a renewal, and before the client's later pushes. If a renewal
-    /// can take rights away, check them here. After `Outcome::stop(Reason::Expired)`, the client joins again.
+    /// Runs after your own [`Socket::reauth`] has accepted a renewal, before the channel handles any later pushes.
+    ///
+    /// If a renewal can take permissions away, check them here. To make the client rejoin, return
+    /// `Outcome::stop(Reason::Expired)`.
     fn handle_socket_renewal(&mut self, cx: &mut Context<Self>) -> impl Future<Output = Outcome> + Send {
         let _ = cx;
         async { Outcome::NoReply }
     }
 
-    /// The last callback, when the channel ends. Messages that are pushed here are still sent if the connection is
-    /// open.
+    /// Runs when the channel closes, as its last callback.
+    ///
+    /// Messages that you push here are still sent if the connection is open.
     fn terminate(&mut self, reason: Reason, cx: &mut Context<Self>) -> impl Future<Output = ()> + Send {
         let _ = (reason, cx);
         async {}

@@ -24,26 +24,26 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// Status `ok` with a payload of any JSON, or bytes.
+    /// Creates an `ok` reply. The payload can be any JSON value, or bytes.
     ///
     /// # Panics
-    /// If `payload` cannot be serialized, like all functions here that take a payload. In a callback, the panic ends
-    /// the channel.
+    /// Panics if `payload` can't be serialized, as do the other constructors that take a payload. In a callback, the
+    /// panic closes the channel.
     pub fn ok(payload: impl IntoPayload) -> Self {
         Self::with("ok", payload)
     }
 
-    /// Status `error` with a payload.
+    /// Creates an `error` reply with a payload.
     pub fn error(payload: impl IntoPayload) -> Self {
         Self::with("error", payload)
     }
 
-    /// A custom status with a payload.
+    /// Creates a reply with a custom status and a payload.
     pub fn with(status: impl Into<Cow<'static, str>>, payload: impl IntoPayload) -> Self {
         Self { status: status.into(), payload: Some(payload_or_panic(payload)) }
     }
 
-    /// A status without a payload: the client gets the response `{}`.
+    /// Creates a reply with only a status. The client receives `{}` as the response.
     pub fn status(status: impl Into<Cow<'static, str>>) -> Self {
         Self { status: status.into(), payload: None }
     }
@@ -56,7 +56,7 @@ impl From<Refusal> for Reply {
     }
 }
 
-/// The result of a callback: whether the client gets a reply, and whether the channel continues.
+/// The result of a callback, which determines whether the client receives a reply and whether the channel stays open.
 ///
 /// ```
 /// # use serde_json::json;
@@ -79,12 +79,12 @@ pub enum Outcome {
     NoReply,
     /// The client gets a reply.
     Reply(Reply),
-    /// The channel ends. The client gets the reply first, if there is one.
+    /// The channel closes. If there is a reply, the client receives it first.
     Stop(Reason, Option<Reply>),
 }
 
 impl Outcome {
-    /// Replies `ok`. Panics as [`Reply::ok`] does.
+    /// Sends an `ok` reply. Like [`Reply::ok`], this panics if `payload` can't be serialized.
     ///
     /// ```
     /// # use serde_json::json;
@@ -95,7 +95,7 @@ impl Outcome {
         Self::Reply(Reply::ok(payload))
     }
 
-    /// Replies `error`. Panics as [`Reply::ok`] does.
+    /// Sends an `error` reply. Like [`Reply::ok`], this panics if `payload` can't be serialized.
     ///
     /// ```
     /// # use serde_json::json;
@@ -106,7 +106,7 @@ impl Outcome {
         Self::Reply(Reply::error(payload))
     }
 
-    /// Replies `error` with `{"reason": reason}`, as [`Refusal::reason`] does to a join.
+    /// Sends an `error` reply with `{"reason": reason}`, as [`Refusal::reason`] does for a join.
     ///
     /// ```
     /// # use serde_json::json;
@@ -120,12 +120,12 @@ impl Outcome {
         Refusal::reason(reason).into()
     }
 
-    /// Ends the channel without a reply.
+    /// Closes the channel without sending a reply.
     pub fn stop(reason: Reason) -> Self {
         Self::Stop(reason, None)
     }
 
-    /// Replies, then ends the channel.
+    /// Sends a reply, and then closes the channel.
     pub fn stop_with(reason: Reason, reply: Reply) -> Self {
         Self::Stop(reason, Some(reply))
     }

@@ -22,7 +22,7 @@ pub(crate) struct Question {
     pub(crate) asker: Asker,
 }
 
-/// Why a [question](crate::Context::ask) to a client has no answer.
+/// The error returned when a [question](crate::Context::ask) to a client fails.
 ///
 /// ```
 /// # use serde_json::json;
@@ -38,30 +38,32 @@ pub(crate) struct Question {
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum AskError {
-    /// The client answered with a status other than `ok`. Wingbeat's clients answer `error` with `{"reason": ..}` if
-    /// their handler fails, or if they have none.
+    /// The client answered with a status other than `ok`.
+    ///
+    /// Wingbeat's clients answer with `error` and `{"reason": ..}` if they have no handler for the question, or if the
+    /// handler fails. In the second case, the reason is the handler's error message.
     #[error("the client answered the question with an error")]
     #[non_exhaustive]
     Refused {
-        /// The response of the client, which may be any JSON.
+        /// The client's response, which can be any JSON value.
         response: Payload,
     },
-    /// The response does not fit the type of the answer.
+    /// The answer doesn't match the expected type.
     #[error("the answer of the client has the wrong type: {}", .0.outline())]
     WrongType(PayloadError),
-    /// No answer came in time. The client may have got the question. A later answer is ignored.
+    /// No answer arrived before the timeout. The client may have received the question, but a late answer is ignored.
     #[error("the client did not answer within {0:?}")]
     TimedOut(Duration),
-    /// The channel has ended, or is about to. The client may have got the question.
+    /// The channel has closed or is closing. The client may have received the question.
     #[error("the channel ended before the client answered")]
     Ended,
-    /// The question was not sent, because `join` has asked it, and the reply to a join must come first.
+    /// The question wasn't sent, because it was asked in `join`, and the join reply must be sent first.
     #[error("join cannot ask its client, because its reply comes first; ask in a task, through cx.handle()")]
     Joining,
-    /// The question was not sent, because 64 others wait for an answer of the same client.
+    /// The question wasn't sent, because the client already has 64 questions pending.
     #[error("the client has {MAX_OPEN_QUESTIONS} open questions already")]
     TooMany,
-    /// The question was not sent, because the inbox of the connection's worker is full. You can try again.
+    /// The question wasn't sent, because the worker's inbox is full. You can retry.
     #[error("the question cannot be sent: the worker is busy")]
     Busy,
     /// The question was not sent, because its payload is not JSON, or the client's serializer cannot encode it.

@@ -11,8 +11,7 @@ use crate::socket::{Route, RouteOptions, Routes, Socket};
 pub(crate) type JoinChannel = fn(JoinRequest<'_>) -> Activation;
 
 impl<S: Socket> Routes<S> {
-    /// Serves the topics that match `pattern` with the channel `C`. A pattern is an exact topic, or a prefix such as
-    /// `chat:*`. The first pattern that matches wins.
+    /// Adds a route that serves the topics matching `pattern` with the channel type `C`.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -21,15 +20,16 @@ impl<S: Socket> Routes<S> {
     /// # }
     /// ```
     ///
+    /// A pattern is either an exact topic or a prefix followed by `*`, such as `chat:*`. The first matching route wins.
+    ///
     /// # Panics
-    /// If `pattern` has a `*` anywhere but at its end. This happens while the endpoint is built.
+    /// Panics while the endpoint is being built if `pattern` contains a `*` anywhere but at the end.
     #[track_caller]
     pub fn channel<C: Channel<Socket = S>>(&mut self, pattern: &str) -> &mut RouteOptions {
         self.add::<C>(pattern, None)
     }
 
-    /// As [`channel`](Self::channel), with a value that [`Context::assigns`](crate::Context::assigns) returns in all
-    /// channels of this route, for example to distinguish two routes of the same channel.
+    /// Like [`channel`](Self::channel), but attaches a value to the route.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -44,8 +44,11 @@ impl<S: Socket> Routes<S> {
     /// # }
     /// ```
     ///
+    /// The route's channels can read the value with [`Context::assigns`](crate::Context::assigns). Use it to tell apart
+    /// two routes that share a channel type, for example.
+    ///
     /// # Panics
-    /// As [`channel`](Self::channel).
+    /// Panics in the same cases as [`channel`](Self::channel).
     #[track_caller]
     pub fn channel_with<C: Channel<Socket = S>>(
         &mut self,

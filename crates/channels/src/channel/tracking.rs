@@ -26,10 +26,7 @@ const REPEATED_JOIN_LINGER: Duration = Duration::from_secs(2);
 
 /// Presence: which users are in this topic.
 impl<C: Channel> Context<C> {
-    /// Makes the client present in this topic as `key`, usually the user's id, until the channel ends or
-    /// [`untrack`](Self::untrack) is called. The meta is anything that serde serializes to a JSON object. All clients
-    /// in the topic get a diff, and this client also gets the list: this is [`track`](Self::track), followed by
-    /// [`push_presences`](Self::push_presences).
+    /// Adds the client to this topic's presence list, and sends it the list.
     ///
     /// ```
     /// # use serde_json::json;
@@ -41,14 +38,20 @@ impl<C: Channel> Context<C> {
     /// # }
     /// ```
     ///
-    /// In `join`, this only checks the key, the meta and the limits. The presence begins right after the `ok` reply, so
-    /// nobody sees a client whose join is refused. Until then, [`update`](Self::update) and `untrack` do not find the
-    /// key. If other clients fill the topic meanwhile, the channel ends after the reply, with `phx_error`.
+    /// The `key` is usually the user ID, and `meta` can be any value that serializes to a JSON object. Every client in
+    /// the topic receives a diff. The presence lasts until the channel closes or you call [`untrack`](Self::untrack).
+    /// This method is equivalent to [`track`](Self::track) followed by [`push_presences`](Self::push_presences).
+    ///
+    /// # Calling this in `join`
+    /// In `join`, this method only validates the key and meta and checks the limits. The presence is added right after
+    /// the `ok` reply, so a rejected client never appears in the list. Until then, [`update`](Self::update) and
+    /// `untrack` can't find the key. If other clients fill up the list in the meantime, the channel closes with
+    /// `phx_error` after the reply.
     ///
     /// # Errors
-    /// As [`track`](Self::track). The client gets no list then. In `join`, `?` refuses the join: with the
-    /// reason `too many presences` if the topic or the key is full, and otherwise as an
-    /// [internal error](crate::Refusal::internal).
+    /// Returns the same errors as [`track`](Self::track), in which case the client doesn't receive the list. If you
+    /// propagate the error from `join` with `?`, the join is rejected. The reason is `too many presences` if the topic
+    /// or key has reached its limit, and an [internal error](crate::Refusal::internal) otherwise.
     pub async fn join_presence(&mut self, key: impl Display, meta: impl IntoPayload) -> Result<(), TrackError> {
         match self.after_reply() {
             Some(after_reply) => {
@@ -70,11 +73,7 @@ impl<C: Channel> Context<C> {
         Ok(())
     }
 
-    /// Tracks `key` in this topic, as [`join_presence`](Self::join_presence) does, but sends this client no list. Use
-    /// it for further keys of a channel, or if the client does not show presences. Returns the `phx_ref` by which
-    /// clients identify the presence. The presence begins at once, even in `join`.
-    ///
-    /// If another channel tracks the same key, for example from another device or tab, the key gets one more meta.
+    /// Like [`join_presence`](Self::join_presence), but doesn't send the presence list to this client.
     ///
     /// ```
     /// # use serde_json::json;
@@ -85,9 +84,15 @@ impl<C: Channel> Context<C> {
     /// # }
     /// ```
     ///
+    /// Use this method to track additional keys, or if the client doesn't display the list. It returns the `phx_ref`
+    /// that clients use to identify the presence. The presence is added immediately, even in `join`.
+    ///
+    /// If another channel already tracks the same key, such as from another tab or device, the key gets an additional
+    /// meta.
+    ///
     /// # Errors
-    /// This channel already tracks the key or the maximum number of keys, the meta is not a JSON object, the meta or
-    /// the key is too long, or the topic is full.
+    /// Returns an error if this channel already tracks the key or has reached its limit on keys, if the meta isn't a
+    /// JSON object, if the meta or key is too long, or if the topic's list is full.
     pub fn track(&mut self, key: impl Display, meta: impl IntoPayload) -> Result<PhxRef, TrackError> {
         let key = key.to_string();
         let is_inherited = self.repeatable_mut().is_some_and(|repeatable| repeatable.take_inherited_key(&key));
@@ -137,8 +142,7 @@ impl<C: Channel> Context<C> {
         Ok((tracked, phx_ref))
     }
 
-    /// Replaces the meta of a key that this channel tracks. Clients get one diff, in which the new meta has the old
-    /// one's ref as `phx_ref_prev`.
+    /// Replaces the meta of a key that this channel tracks.
     ///
     /// ```
     /// # use serde_json::json;
@@ -149,8 +153,10 @@ impl<C: Channel> Context<C> {
     /// # }
     /// ```
     ///
+    /// Clients receive a single diff, in which the new meta's `phx_ref_prev` is the old meta's ref.
+    ///
     /// # Errors
-    /// The channel does not track the key, or the meta is invalid.
+    /// Returns an error if the channel doesn't track the key, or if the meta is invalid.
     pub fn update(&mut self, key: impl Display, meta: impl IntoPayload) -> Result<PhxRef, TrackError> {
         let when = self.after_callback();
         self.find_tracked(&key)?.update_when(when, meta)
@@ -204,25 +210,28 @@ impl<C: Channel> Context<C> {
         self.client.endpoint().handle.presence_service().list(&self.topic).await
     }
 
-    /// Finds one key in this topic; `None` if it has no presence.
+    /// Returns the presences of one key in this topic, or `None` if it has none.
     pub async fn presence(&self, key: impl Display) -> Option<Listed> {
         self.client.endpoint().handle.presence_service().find(&self.topic, &key.to_string()).await
     }
 
-    /// The number of presences in this topic. This only reads a counter.
+    /// Returns the number of presences in this topic. This is cheap, because it only reads a counter.
     pub fn presence_count(&self) -> PresenceCount {
         self.client.endpoint().handle.presence_count(&self.topic)
     }
 
-    /// Pushes `presence_state` to this client, with all presences in the topic. The client then applies the diffs to
-    /// it. If presences are [only counted](crate::PresenceOptions::count_only), this pushes `presence_count`, and with
-    /// [`server_only`](crate::PresenceOptions::server_only) nothing. In `join`, the list follows the reply and all
-    /// other messages of `join`.
+    /// Sends the topic's full presence list to this client in a `presence_state` event.
     ///
-    /// If many clients ask for their first list at the same time, this waits for up to 50 ms, so that they share one.
+    /// The client then keeps the list up to date by applying diffs. With
+    /// [`count_only`](crate::PresenceOptions::count_only), this method sends `presence_count` instead, and with
+    /// [`server_only`](crate::PresenceOptions::server_only), it sends nothing. In `join`, the list is sent after the
+    /// join reply and all other messages from `join`.
+    ///
+    /// If many clients need their first list at the same time, this method waits up to 50 ms so that they can share
+    /// one.
     ///
     /// # Panics
-    /// If the client's serializer cannot encode the message.
+    /// Panics if the client's serializer can't encode the message.
     pub async fn push_presences(&mut self) {
         if let Some(after_reply) = self.after_reply() {
             return after_reply.add(JoinStep::PushPresences);

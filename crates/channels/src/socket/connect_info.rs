@@ -17,8 +17,7 @@ use crate::handle::{EndpointHandle, EndpointState};
 use crate::sse::IsSse;
 use crate::token::Tokens;
 
-/// Information about a client that wants to connect. Cookies are left out on purpose, because a page of another site
-/// could abuse them. To find the logged-in user, use [`MountOptions::with_session`](crate::MountOptions::with_session).
+/// Information about a connecting client and its HTTP request.
 ///
 /// ```
 /// # use wingbeat_channels::*;
@@ -30,8 +29,12 @@ use crate::token::Tokens;
 /// # }
 /// ```
 ///
-/// When a socket is [renewed](crate::Socket::expires_at), only the params and the auth token are new. Header fields,
-/// the session, extensions and the query of the URI are absent then, so that old credentials renew nothing.
+/// Cookies are deliberately omitted, because a browser also sends them when a page on another site opens the
+/// connection. To authenticate with a cookie, use [`MountOptions::with_session`](crate::MountOptions::with_session).
+///
+/// When a socket is [renewed](crate::Socket::expires_at), the client sends only new params and a new auth token. The
+/// headers, session, extensions and URI query from the original handshake are omitted, so that old credentials can't
+/// keep the socket alive.
 pub struct ConnectInfo<A> {
     pub(crate) endpoint: Arc<EndpointState<A>>,
     pub(crate) head: Parts,
@@ -50,25 +53,28 @@ impl<A> ConnectInfo<A> {
         &self.endpoint.state
     }
 
-    /// Signs and verifies tokens with the endpoint's secret.
+    /// Returns the [`Tokens`] that sign and verify tokens with the endpoint's secret.
     pub fn tokens(&self) -> &Tokens {
         self.endpoint.handle.tokens()
     }
 
-    /// The endpoint, for example to broadcast or to disconnect clients.
+    /// Returns a handle to the endpoint, which you can use to broadcast or to disconnect clients.
     pub fn endpoint(&self) -> &EndpointHandle {
         &self.endpoint.handle
     }
 
-    /// The address of the client (Phoenix's `peer_data`): as a trusted proxy reports it, otherwise that of the TCP
-    /// connection. `None` on a Unix socket.
+    /// Returns the client's address, or `None` on a Unix socket.
+    ///
+    /// This is the address that a trusted proxy reports, or otherwise the address of the TCP peer. It corresponds to
+    /// `peer_data` in Phoenix.
     pub fn peer_addr(&self) -> Option<SocketAddr> {
         self.peer_addr
     }
 
-    /// The requested URI, with the scheme and host that the client used. The scheme is `https` if the client used TLS
-    /// to reach this server or a trusted proxy. The host comes from the client, so do not trust it. Without a host, the
-    /// URI has only a path and a query.
+    /// Returns the requested URI, with the scheme and host that the client used.
+    ///
+    /// The scheme is `https` if the client used TLS to reach this server or a trusted proxy. The client supplies the
+    /// host, so don't trust it. If there is no host, the URI has only a path and a query.
     pub fn uri(&self) -> http::Uri {
         let field = || self.head.headers.get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
         let mut parts = self.head.uri.clone().into_parts();
@@ -77,55 +83,60 @@ impl<A> ConnectInfo<A> {
         http::Uri::from_parts(parts).unwrap_or_else(|_| self.head.uri.clone())
     }
 
-    /// Whether the client asks for [server-sent events](crate::MountOptions::with_sse). Such a client cannot push,
-    /// answer a question or renew its login.
+    /// Returns whether the client is requesting [server-sent events](crate::MountOptions::with_sse).
+    ///
+    /// Such a client can't push, answer a question or renew its token.
     pub fn is_sse(&self) -> bool {
         self.head.extensions.get::<IsSse>().is_some()
     }
 
-    /// The header field `user-agent`.
+    /// Returns the `user-agent` header.
     pub fn user_agent(&self) -> Option<&str> {
         self.head.headers.get(USER_AGENT)?.to_str().ok()
     }
 
-    /// The header field `authorization`, such as `Bearer abc`. It is not verified yet.
+    /// Returns the `authorization` header, such as `Bearer abc`. You must verify it yourself.
     ///
-    /// A page cannot set it for a WebSocket, but a browser adds `Basic` credentials by itself, also for a page of
-    /// another site. Only [the origin check](crate::MountOptions::with_check_origin) keeps such pages out, so do not
-    /// accept these credentials on a mount that allows any origin.
+    /// A web page can't set this header on a WebSocket, but browsers add `Basic` credentials automatically, even for a
+    /// page on another site. Only [the origin check](crate::MountOptions::with_check_origin) keeps such pages out, so
+    /// don't accept these credentials on a mount that allows any origin.
     pub fn authorization(&self) -> Option<&str> {
         self.head.headers.get(AUTHORIZATION)?.to_str().ok()
     }
 
-    /// The extensions of the request, in which axum or tower middleware can pass the user. Middleware runs only if your
-    /// server listens, see [`Endpoint::into_service`](crate::Endpoint::into_service). With long polling, this is the
-    /// request that opens the session. Middleware that checks a login should also pass a [`LoginTime`].
+    /// Returns the request's extensions, which axum or tower middleware can use to pass in the user.
     ///
-    /// If the middleware finds the user by a cookie, only [the origin check](crate::MountOptions::with_check_origin)
-    /// keeps pages of other sites out.
+    /// Middleware runs only if your own server accepts the connections; see
+    /// [`Endpoint::into_service`](crate::Endpoint::into_service). With long polling, the extensions come from the
+    /// request that opened the session.
+    ///
+    /// Middleware that authenticates users should also pass a [`LoginTime`]. If it authenticates with a cookie, only
+    /// [the origin check](crate::MountOptions::with_check_origin) keeps out pages on other sites.
     pub fn extensions(&self) -> &http::Extensions {
         &self.head.extensions
     }
 
-    /// The header fields that begin with `x-`, with names in lower case. Values that are not UTF-8 are left out.
+    /// Returns the headers that start with `x-`. Names are lowercase, and values that aren't UTF-8 are skipped.
     pub fn x_headers(&self) -> impl Iterator<Item = (&str, &str)> {
         self.headers(|name| name.starts_with("x-"))
     }
 
-    /// The header fields that begin with `sec-websocket-`: version, key, extensions, subprotocols. Never the auth
-    /// token.
+    /// Returns the headers that start with `sec-websocket-`: the version, key, extensions and subprotocols.
+    ///
+    /// The auth token is never included.
     pub fn sec_websocket_headers(&self) -> impl Iterator<Item = (&str, &str)> {
         self.headers(|name| name.starts_with("sec-websocket-"))
     }
 
-    /// The header fields `traceparent` and `tracestate`, if the client takes part in a trace.
+    /// Returns the `traceparent` and `tracestate` headers, if the client sent them.
     pub fn trace_context_headers(&self) -> impl Iterator<Item = (&str, &str)> {
         self.headers(|name| matches!(name, "traceparent" | "tracestate"))
     }
 
-    /// The header fields that proxies add: `forwarded`, `via`, `x-real-ip`, and those that begin with `x-forwarded-`.
-    /// Any client can send them, so do not trust them. [`peer_addr`](Self::peer_addr) uses only those of trusted
-    /// proxies.
+    /// Returns the headers that proxies add: `forwarded`, `via`, `x-real-ip`, and those that start with `x-forwarded-`.
+    ///
+    /// Any client can send these headers, so don't trust them. [`peer_addr`](Self::peer_addr) uses them only if they
+    /// come from a trusted proxy.
     pub fn proxy_headers(&self) -> impl Iterator<Item = (&str, &str)> {
         self.headers(|name| matches!(name, "forwarded" | "via" | "x-real-ip") || name.starts_with("x-forwarded-"))
     }
@@ -135,19 +146,22 @@ impl<A> ConnectInfo<A> {
         headers.filter_map(|(name, value)| Some((name.as_str(), str::from_utf8(value.as_bytes()).ok()?)))
     }
 
-    /// The token that the client has sent outside the URL, if [the mount](crate::MountOptions::with_auth_token) allows
-    /// it. It is not verified yet.
+    /// Returns the token that the client sent outside the URL. You must verify it yourself.
+    ///
+    /// This requires [`MountOptions::with_auth_token`](crate::MountOptions::with_auth_token).
     pub fn auth_token(&self) -> Option<&str> {
         self.auth_token.as_deref()
     }
 
-    /// The session that the hook of [`MountOptions::with_session`](crate::MountOptions::with_session) has found. `None`
-    /// if there is none, if the hook did not run because the CSRF token was missing, or if the session is not a `T`.
+    /// Returns the session that your [`MountOptions::with_session`](crate::MountOptions::with_session) function found.
+    ///
+    /// Returns `None` if there is no session, if the session isn't a `T`, or if the function didn't run because the
+    /// CSRF token was missing.
     pub fn session<T: 'static>(&self) -> Option<&T> {
         self.session.as_ref()?.downcast_ref()
     }
 
-    /// The value of type `T` that [`MountOptions::with_value`](crate::MountOptions::with_value) gave to this mount.
+    /// Returns the value of type `T` that you passed to [`MountOptions::with_value`](crate::MountOptions::with_value).
     pub fn value<T: 'static>(&self) -> Option<&T> {
         self.values.find()
     }

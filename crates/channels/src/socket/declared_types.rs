@@ -5,8 +5,7 @@ use std::fmt;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 
-/// The types of one route's messages, for [`RouteOptions::with_types`](crate::RouteOptions::with_types). Declare only
-/// what the route has. The testing kit checks each message that its clients receive against these types.
+/// Declares the types of a route's messages, for generating TypeScript.
 ///
 /// ```
 /// # use schemars::JsonSchema;
@@ -25,6 +24,10 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 ///
 /// let types = ChannelTypes::new().with_pushes::<Said>().with_reply::<Sent>("say");
 /// ```
+///
+/// Pass this to [`RouteOptions::with_types`](crate::RouteOptions::with_types). You only need to declare the kinds of
+/// messages that the route uses. In tests, the `testing` module checks every message that its clients receive against
+/// these types.
 #[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct ChannelTypes {
@@ -47,46 +50,52 @@ pub(crate) struct QuestionTypes {
 }
 
 impl ChannelTypes {
-    /// Declares nothing yet.
+    /// Creates an empty set of declarations.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The payload that a client sends with its join. Default: any.
+    /// Declares the payload that a client sends when it joins. Default: any payload.
     pub fn with_join_payload<T: JsonSchema>(self) -> Self {
         Self { join_payload: Some(RustType::of::<T>()), ..self }
     }
 
-    /// The reply `ok` to a join, such as the snapshot of a room. Default: `unknown`, which also suits the empty reply.
+    /// Declares the payload of an `ok` join reply, such as a room's snapshot.
+    ///
+    /// Default: `unknown`, which also covers an empty reply.
     pub fn with_join_reply<T: JsonSchema>(self) -> Self {
         Self { join_reply: Some(RustType::of::<T>()), ..self }
     }
 
-    /// The enum of the events that clients push, which is the channel's [`In`](crate::Channel::In). Default: any event
-    /// with any payload.
+    /// Declares the enum of events that clients push, which is the channel's [`In`](crate::Channel::In) type.
+    ///
+    /// Default: any event with any payload.
     pub fn with_pushes<T: JsonSchema>(self) -> Self {
         Self { pushes: Some(RustType::of::<T>()), ..self }
     }
 
-    /// The reply `ok` to the push `event`, by its name on the wire. Default: `unknown`.
+    /// Declares the payload of an `ok` reply to a push. `event` is the push's name on the wire. Default: `unknown`.
     pub fn with_reply<T: JsonSchema>(mut self, event: &str) -> Self {
         self.replies.push((event.to_owned(), RustType::of::<T>()));
         self
     }
 
-    /// The payload of the channel's own `error` replies, to joins and pushes. Objects with a `reason`, as the server and
-    /// [`Refusal::reason`](crate::Refusal::reason) send them, need no declaration.
+    /// Declares the payload of the channel's own `error` replies to joins and pushes.
+    ///
+    /// You don't need to declare objects with a `reason` field, such as those from the server or from
+    /// [`Refusal::reason`](crate::Refusal::reason).
     pub fn with_error<T: JsonSchema>(self) -> Self {
         Self { error: Some(RustType::of::<T>()), ..self }
     }
 
-    /// The enum of the events that the server pushes and broadcasts. Default: any event with any payload.
+    /// Declares the enum of events that the server pushes and broadcasts. Default: any event with any payload.
     pub fn with_events<T: JsonSchema>(self) -> Self {
         Self { events: Some(RustType::of::<T>()), ..self }
     }
 
-    /// The payload `Q` of the [question](crate::Context::ask) `event`, and its answer `A`. Default: any question with
-    /// any payload and answer.
+    /// Declares the payload `Q` and the answer `A` of the [question](crate::Context::ask) named `event`.
+    ///
+    /// Default: any question with any payload and answer.
     pub fn with_question<Q: JsonSchema, A: JsonSchema>(mut self, event: &str) -> Self {
         let payload = RustType::of::<Q>();
         let answer = RustType::of::<A>();
@@ -94,7 +103,7 @@ impl ChannelTypes {
         self
     }
 
-    /// The metas of the topic's presences. Default: any object.
+    /// Declares the type of the topic's presence metas. Default: any object.
     pub fn with_meta<T: JsonSchema>(self) -> Self {
         Self { meta: Some(RustType::of::<T>()), ..self }
     }

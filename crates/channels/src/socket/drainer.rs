@@ -10,8 +10,9 @@ use wingbeat_transport::options::DrainRound;
 
 use crate::telemetry::{Telemetry, enabled, log_at};
 
-/// Fixed steps in which connections are closed when the server [drains](crate::Running::drain). The defaults are those of
-/// Phoenix; [`Drainer::default`] takes smaller steps.
+/// Options for closing connections in fixed batches when the server [drains](crate::Running::drain).
+///
+/// The defaults match Phoenix's. [`Drainer::default`] uses smaller batches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DrainOptions {
     batch_size: usize,
@@ -33,33 +34,39 @@ impl Default for DrainOptions {
 }
 
 impl DrainOptions {
-    /// Sets how many connections are closed at once, over all workers, and the average time between two batches.
-    /// Default: 10,000 every 2 s. The time varies randomly by up to half.
+    /// Sets the number of connections to close per batch, across all workers, and the average time between batches.
+    ///
+    /// Default: 10,000 connections every 2 s. The interval varies randomly by up to 50%.
     #[must_use]
     pub fn with_batches(self, batch_size: usize, batch_interval: Duration) -> Self {
         Self { batch_size, batch_interval, ..self }
     }
 
-    /// Sets how long the mount's drain may take. Default: 30 s. If the server's drain has a shorter time, that time
-    /// applies. After half of the time, the server closes all remaining connections at once.
+    /// Sets the time limit for draining this mount.
+    ///
+    /// Default: 30 s. If the server's own drain timeout is shorter, that timeout applies instead. Once half of the time
+    /// has passed, the server closes all remaining connections immediately.
     #[must_use]
     pub fn with_shutdown(self, shutdown: Duration) -> Self {
         Self { shutdown, ..self }
     }
 
-    /// Sets the level at which each batch is logged; `None` for not at all. Default: the level of
-    /// [`MountOptions::log`](crate::MountOptions::log).
+    /// Sets the log level for batches, or `None` to disable this logging.
+    ///
+    /// Default: the level of [`MountOptions::log`](crate::MountOptions::log).
     #[must_use]
     pub fn with_log(self, log: Option<Level>) -> Self {
         Self { log: Some(log), ..self }
     }
 }
 
-/// Whether and how the connections of a mount are drained. Clients get the close code 1012 and reconnect. Channels end
-/// with [`Reason::Draining`](crate::Reason::Draining).
+/// Controls how a mount closes its connections during a drain.
 ///
-/// The default closes 100 connections about every 100 ms, or up to 500 if that lets it finish within 5 s. It closes
-/// still more if it would otherwise take more than half of the drain's time, or more than 15 s.
+/// Clients receive close code 1012 and reconnect. Their channels close with
+/// [`Reason::Draining`](crate::Reason::Draining).
+///
+/// By default, the server closes 100 connections about every 100 ms, or up to 500 if that lets it finish within 5 s. It
+/// uses even larger batches if it would otherwise need more than 15 s, or more than half of the drain timeout.
 #[derive(Clone, Default)]
 pub struct Drainer(Batches);
 
@@ -78,12 +85,14 @@ impl Drainer {
         Self::dynamic(move || Some(options.clone()))
     }
 
-    /// Does not drain: all connections are closed with 1001 as soon as the server starts to drain.
+    /// Disables draining. The server closes all connections with code 1001 as soon as it starts to shut down.
     pub fn off() -> Self {
         Self::dynamic(|| None)
     }
 
-    /// Calls `plan` when the server drains, once for each worker. `None` does the same as [`off`](Self::off).
+    /// Chooses the options when the drain starts, by calling `plan` once per worker.
+    ///
+    /// Returning `None` has the same effect as [`off`](Self::off).
     pub fn dynamic(plan: impl Fn() -> Option<DrainOptions> + Send + Sync + 'static) -> Self {
         Self(Batches::Fixed(Arc::new(plan)))
     }

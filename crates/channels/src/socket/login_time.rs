@@ -3,12 +3,7 @@
 
 use std::time::Instant;
 
-/// When your middleware began to check a login.
-///
-/// A user can log out after your middleware has read the session, and before the request reaches Wingbeat.
-/// [`disconnect`](crate::EndpointHandle::disconnect) finds no connection then. So put this value into the extensions of
-/// each request **before** you read the session. The server closes the connection if its id was disconnected after this
-/// time.
+/// The time at which your middleware started checking a user's session.
 ///
 /// ```
 /// use axum::{extract::Request, middleware::Next, response::Response};
@@ -23,7 +18,12 @@ use std::time::Instant;
 /// }
 /// ```
 ///
-/// You do not need this if you check the login in [`Socket::connect`](crate::Socket::connect) or in
+/// A user can log out after your middleware has read the session, but before the request reaches Wingbeat. At that
+/// point, [`disconnect`](crate::EndpointHandle::disconnect) has no connection to close. To avoid this race, insert a
+/// `LoginTime` into each request's extensions **before** you read the session. The server then closes the connection if
+/// its ID was disconnected after that time.
+///
+/// You don't need this if you authenticate in [`Socket::connect`](crate::Socket::connect) or
 /// [`MountOptions::with_session`](crate::MountOptions::with_session).
 #[derive(Clone, Copy, Debug)]
 pub struct LoginTime(pub(crate) Instant);

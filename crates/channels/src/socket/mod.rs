@@ -30,7 +30,7 @@ use wingbeat_phoenix::{PayloadRef, Topic};
 use crate::params::Params;
 use crate::refusal::Refusal;
 
-/// One client's connection, shared by all channels that it joins.
+/// A connected client. Implement this trait to decide who can connect and which channels they can join.
 ///
 /// ```
 /// # use wingbeat_channels::*;
@@ -64,97 +64,133 @@ use crate::refusal::Refusal;
 ///     }
 /// }
 /// ```
+///
+/// All of a client's channels share one socket, so it usually holds the user's identity.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a socket",
     note = "a socket has a `State` type (the application's own, or `()`), `channels` and `connect`"
 )]
 pub trait Socket: Sized + Send + Sync + 'static {
-    /// The application's own state, shared by all connections; `()` if there is none.
+    /// Your application's state, shared by all connections. Use `()` if you have none.
     type State: Send + Sync + 'static;
 
     /// Declares which channel serves which topics.
     fn channels(routes: &mut Routes<Self>);
 
-    /// Identifies a client that connects, or refuses it. This runs for every GET on the mount, even if the request
-    /// cannot be upgraded. If it panics, the server answers 500. It also checks the fresh credentials of a socket that
-    /// [expires](Self::expires_at).
+    /// Authenticates a connecting client, and either returns its socket or rejects it.
+    ///
+    /// This runs for every GET request to the mount, even one that can't be upgraded. It also runs to verify new
+    /// credentials for a socket that [expires](Self::expires_at). If it panics, the server returns 500.
     fn connect(params: &Params, cx: &ConnectInfo<Self::State>) -> impl Future<Output = Result<Self, Refusal>> + Send;
 
-    /// The id of the user, such as `users:7`. All connections with the same id can be closed at once
-    /// ([`EndpointHandle::disconnect`](crate::EndpointHandle::disconnect)). Default: `None`.
+    /// Returns an ID for the socket's user, such as `users:7`. Default: `None`.
+    ///
+    /// [`EndpointHandle::disconnect`](crate::EndpointHandle::disconnect) closes all connections that share an ID.
     fn id(&self) -> Option<String> {
         None
     }
 
-    /// When the client's credentials expire. Default: `None`, never. The server asks once after `connect`, and refuses
-    /// the client if the time has passed.
+    /// Returns the time at which the client's credentials expire. Default: `None`, which means never.
     ///
-    /// At that time, the server closes the connection with 1001, and the channels end with
+    /// The server calls this once after `connect`, and rejects the client if the time has already passed. When the
+    /// socket expires, the server closes the connection with code 1001, and the channels close with
     /// [`Reason::Expired`](crate::Reason::Expired). Phoenix clients then reconnect with new params.
     ///
-    /// Wingbeat's clients renew a socket before it expires, if it has an [`id`](Self::id). They send new params and a
-    /// new auth token, and [`connect`](Self::connect) has 10 s to check them. The new expiry applies if `connect`
-    /// returns a socket with the same id, and [`reauth`](Self::reauth) accepts that socket. Otherwise the old expiry
-    /// stays.
+    /// If the server's machine goes to sleep, the time it spends asleep counts toward the expiry. Moving the system
+    /// clock forward also makes sockets expire sooner.
     ///
-    /// A client may renew once a second on average, with bursts of 10. Its new credentials may have 64 KiB.
+    /// # Renewal
+    /// If the socket has an [`id`](Self::id), Wingbeat's clients renew it before it expires. They send new params and a
+    /// new auth token, which [`connect`](Self::connect) has 10 s to verify. The new expiry time applies if `connect`
+    /// returns a socket with the same ID and [`reauth`](Self::reauth) accepts that socket. Otherwise, the old expiry
+    /// time still applies.
+    ///
+    /// A client can renew once per second on average, in bursts of up to 10. Its new credentials are limited to 64 KiB.
     fn expires_at(&self) -> Option<SystemTime> {
         None
     }
 
-    /// Accepts or rejects the renewal of this socket. `renewed` is the result of `connect` for the client's new
-    /// credentials, and has the same [`id`](Self::id).
+    /// Accepts or rejects a renewal of this socket.
     ///
+    /// `renewed` is the socket that `connect` returned for the client's new credentials. It has the same
+    /// [`id`](Self::id) as `self`.
+    ///
+    /// # Keeping your channels' state
+    /// If you implement this method and return `Ok`, the server keeps `self` and its channels until `renewed`
+    /// [expires](Self::expires_at), and doesn't call `join` again. You must therefore compare the permissions yourself.
+    /// If you reject the renewal, the socket closes at its old expiry time, and the client reconnects.
+    ///
+    /// Alternatively, keep the permissions behind a lock, replace them here, and check them in
+    /// [`Channel::handle_socket_renewal`](crate::Channel::handle_socket_renewal).
+    ///
+    /// # Default behavior
     /// By default, `renewed` replaces this socket, and each channel that has called
     /// [`Context::socket`](crate::Context::socket) must pass [`join`](crate::Channel::join) again:
     ///
-    /// - The old channel terminates with [`Reason::Duplicate`](crate::Reason::Duplicate), and the channel that `join`
-    ///   returns takes its place. The client stays in the topic, and keeps its presence and its place in a room.
-    /// - The reply of `join` is dropped, and so is what both callbacks push or broadcast through their context.
-    /// - If `join` fails, the client gets `phx_error` with the reason `token_expired`, and rejoins.
+    /// - The old channel's `terminate` runs first, with the old socket and
+    ///   [`Reason::Duplicate`](crate::Reason::Duplicate). The channel that `join` returns then takes its place.
+    /// - The client stays in the topic, and keeps its presence and its place in a room. If the new channel subscribes
+    ///   to the same topic or tracks the same key as the old one, it takes over that subscription or presence.
+    /// - The server drops the join reply, and anything that either callback pushes or broadcasts through its context.
+    /// - Handles that the earlier `join` took from [`Context::handle`](crate::Context::handle) stop delivering info
+    ///   messages and questions, so a timer that `join` starts doesn't fire twice.
+    /// - If `join` rejects the client, the client receives `phx_error` with the reason `token_expired`, and tries to
+    ///   rejoin.
     ///
-    /// Implement this method to keep the state of your channels instead. After `Ok`, `self` then stays until `renewed`
-    /// [expires](Self::expires_at), and no `join` runs. So compare the roles here, and reject a change: the socket ends
-    /// at its old expiry, and the client reconnects. Or keep the roles behind a lock, replace them here, and check them
-    /// in [`Channel::handle_socket_renewal`](crate::Channel::handle_socket_renewal).
+    /// In a few cases, the server can't replace a channel seamlessly. It then sends `phx_error`, and the client rejoins
+    /// on the same connection:
+    ///
+    /// | when | if |
+    /// |---|---|
+    /// | at the renewal | `join` returns a different `deaf_to` list, or enters a room with a different meta |
+    /// | at the renewal | the first `join` was still running, and sends an info message to its own channel |
+    /// | at the renewal | the join payload is larger than 16 KiB |
+    /// | when the old token expires | a callback that was running at the renewal still hasn't returned |
+    /// | when the old token expires | a handle, `SocketRef` or subscription from a callback other than `join` still exists, because `join` can't check it |
     ///
     /// # Errors
-    /// The client gets the refusal as the reply `error`.
+    /// Return an error to reject the renewal. The client receives it as an `error` reply.
     fn reauth(&self, renewed: Self) -> Result<(), Refusal> {
         renewal::replace_with(renewed);
         Ok(())
     }
 
-    /// Converts the name of a topic, as clients use it, to the topic that channels, PubSub and presence use. This way,
-    /// clients of two tenants can use the same name for different topics. `join` is the payload of the join, which is
-    /// not checked yet. [`unscope`](Self::unscope) has to return the name again. Default: the name.
+    /// Maps the topic name that a client uses to the topic that channels, pub/sub and presence use.
     ///
-    /// Routes match the name, not the topic. But a serializer gets outgoing messages with the topic, and the
-    /// serializers of `wingbeat-phoenix` write it unchanged. So a socket that overrides `scope` needs its own
-    /// serializers, which write the name instead.
+    /// By default, the two are the same. Override this so that clients of different tenants can use the same name for
+    /// different topics. `join` is the join payload, which hasn't been validated yet. [`unscope`](Self::unscope) must
+    /// reverse the mapping.
+    ///
+    /// Routes match the client's name, not the mapped topic. However, serializers receive outgoing messages with the
+    /// mapped topic, and the serializers in `wingbeat-phoenix` write it unchanged. A socket that overrides `scope`
+    /// therefore needs its own serializers, which write the client's name instead.
     fn scope(&self, name: &str, join: PayloadRef<'_>) -> Topic {
         let _ = join;
         name.into()
     }
 
-    /// Converts a topic to the name that clients use, which is the same for all clients. Default: the topic.
+    /// Maps a topic back to the name that clients use, which must be the same for all clients.
+    ///
+    /// By default, returns the topic unchanged.
     fn unscope(topic: &str) -> &str {
         topic
     }
 
-    /// Runs when the client has sent a Ping or a Pong. The server has already answered a Ping. This runs on the worker
-    /// of the connection, as often as the client wants, so keep it short. A panic closes the connection with 1011.
+    /// Runs when the client sends a Ping or Pong frame.
+    ///
+    /// The server has already answered a Ping by this point. This callback runs on the connection's worker, as often as
+    /// the client sends these frames, so keep it short. A panic closes the connection with code 1011.
     fn handle_control(&self, control: Control<'_>) {
         let _ = control;
     }
 }
 
-/// A control frame of a client, with its payload of at most 125 bytes.
+/// A control frame from a client, with a payload of up to 125 bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Control<'a> {
     /// A Ping.
     Ping(&'a [u8]),
-    /// A Pong, even if it does not answer a Ping of the server.
+    /// A Pong, including one that the server didn't request with a Ping.
     Pong(&'a [u8]),
 }
 
@@ -169,7 +205,7 @@ pub enum Transport {
 }
 
 impl Transport {
-    /// As Phoenix names it: `websocket` or `longpoll`.
+    /// Returns the name that Phoenix uses for this transport: `websocket` or `longpoll`.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

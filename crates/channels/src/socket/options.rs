@@ -24,7 +24,7 @@ pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Creates the response to a refused connection.
 type ErrorHandler = Arc<dyn Fn(&Refusal) -> http::Response<Bytes> + Send + Sync>;
 
-/// The options and limits of a mounted socket. If Phoenix has an option, too, it has the same name here.
+/// Options and limits for a socket that is mounted at a path.
 ///
 /// ```
 /// # use wingbeat_channels::*;
@@ -37,9 +37,11 @@ type ErrorHandler = Arc<dyn Fn(&Refusal) -> http::Response<Bytes> + Send + Sync>
 /// # }
 /// ```
 ///
-/// | Phoenix | here |
+/// Options that also exist in Phoenix have the same names, with these exceptions:
+///
+/// | Phoenix | Wingbeat |
 /// |---|---|
-/// | `connect_info` | [`ConnectInfo`](crate::ConnectInfo) has all of it, and computes only what you ask for |
+/// | `connect_info` | [`ConnectInfo`](crate::ConnectInfo) provides everything, and computes only what you ask for |
 /// | `serializer` | [`with_serializer`](Self::with_serializer) |
 /// | `deflate_options` | the argument of [`with_compress`](Self::with_compress) |
 /// | `fullsweep_after`, `hibernate_after` | not needed: no garbage collection, and no process for an idle channel |
@@ -56,72 +58,96 @@ pub struct MountOptions {
     pub(crate) check_csrf: bool,
     pub(crate) auth_token: bool,
     pub(crate) subprotocols: Option<Vec<String>>,
-    /// How long a client may be silent before the server closes the connection with 1002; `None` for no limit. Default:
-    /// 60 s.
+    /// How long a client can stay silent before the server closes the connection with code 1002.
+    ///
+    /// Default: 60 s. `None` disables the timeout.
     pub timeout: Option<Duration>,
-    /// The largest frame, and the largest message, in bytes. Default: 10,000,000. For a larger one, the server closes
-    /// the connection with 1009.
+    /// The maximum size of a frame or message, in bytes.
+    ///
+    /// Default: 10,000,000. Above the limit, the server closes the connection with code 1009.
     pub max_frame_size: usize,
     pub(crate) validate_utf8: bool,
-    /// How many malformed messages of one client get the error `malformed message` as the reply. The next one closes
-    /// the connection: with 1011 if the limit is 0, otherwise with 1008. Default: 0, as in Phoenix.
+    /// How many malformed messages a client can send before the server closes the connection.
+    ///
+    /// Default: 0, as in Phoenix. Up to the limit, the server replies with the error `malformed message`. After that,
+    /// it closes the connection with code 1008, or with 1011 if the limit is 0.
     pub max_malformed: u32,
     pub(crate) tells_payload_errors: bool,
-    /// How many channels one client may have at once. Default: 100. A further join is refused with the reason `too many
-    /// channels joined`.
+    /// The maximum number of channels that one client can have open at a time.
+    ///
+    /// Default: 100. Above the limit, the server rejects joins with the reason `too many channels joined`.
     pub max_channels_per_transport: usize,
     pub(crate) max_subscriptions: usize,
-    /// How many messages may wait for a channel while a callback runs. Beyond it, the client gets the error `busy`, and
-    /// its later messages run without the refused one. One `phx_leave` may wait in addition. Default: `usize::MAX`; the
-    /// server then slows the client down, see [`max_waiting_bytes`](Self::max_waiting_bytes).
+    /// The maximum number of messages that can be queued for a channel while a callback is running.
+    ///
+    /// Default: `usize::MAX`, in which case the server slows the client down instead of rejecting messages. See
+    /// [`max_waiting_bytes`](Self::max_waiting_bytes).
+    ///
+    /// Above the limit, the server rejects a message with the error `busy`, but still handles the client's later
+    /// messages. One `phx_leave` can be queued on top of the limit.
     pub max_mailbox_messages: usize,
-    /// How many bytes of payload may wait for a channel. Beyond the limit, the client gets the error `busy`. Default:
-    /// `usize::MAX`, as for [`max_mailbox_messages`](Self::max_mailbox_messages).
+    /// The maximum total size of the payloads queued for one channel, in bytes.
+    ///
+    /// Default: `usize::MAX`, as for [`max_mailbox_messages`](Self::max_mailbox_messages). Above the limit, the client
+    /// receives the error `busy`.
     pub max_mailbox_bytes: usize,
-    /// How many bytes of payload may wait for all channels of one client together. The payloads of callbacks that have
-    /// not finished count, too. Beyond the limit, the client gets the error `busy`. A single message is always
-    /// accepted, and messages of up to 4 KiB are refused only if they have to wait.
+    /// The maximum total size of the payloads queued for all of a client's channels, in bytes.
     ///
-    /// Default: `usize::MAX`. The server then refuses nothing, and slows the client down instead. It stops reading from
-    /// the client while 16 MiB of that client's messages wait, or more than its share of the
-    /// [input budget](wingbeat_transport::Config::with_memory_bytes) while half of that is in use.
+    /// Default: `usize::MAX`, in which case the server applies backpressure instead of rejecting messages.
     ///
-    /// This pause also holds back the client's next heartbeat, so its length is limited. It lasts at most until three
-    /// quarters of [`timeout`](Self::timeout) have passed since the last heartbeat. For long-poll clients and clients
-    /// without heartbeats, it lasts at most 5 s. The server then ends the channel whose waiting messages take the most
-    /// memory, with `phx_error`, and reads again.
+    /// Above the limit, the client receives the error `busy`. Payloads that running callbacks are still handling count
+    /// toward the limit. A single message is always accepted, and messages of up to 4 KiB are rejected only if they
+    /// would have to be queued.
+    ///
+    /// # Backpressure
+    /// By default, the server stops reading from a client while 16 MiB of that client's messages are queued. If half of
+    /// the [input budget](wingbeat_transport::Config::with_memory_bytes) is in use, it also stops reading from a client
+    /// that exceeds its share of the budget.
+    ///
+    /// Pausing also delays the client's next heartbeat, so a pause ends once three quarters of
+    /// [`timeout`](Self::timeout) have passed since the last heartbeat. For long-polling clients and clients that send
+    /// no heartbeats, a pause lasts at most 5 s. When the time is up, the server closes the channel whose queue uses
+    /// the most memory, sends `phx_error`, and resumes reading.
     pub max_waiting_bytes: usize,
     pub(crate) rate_limits: Option<RateLimits>,
     pub(crate) max_connections_per_id: Option<usize>,
-    /// How long `join` may take. Default: 30 s. Beyond it, the client gets the error `join timeout`.
+    /// The time limit for `join`. Default: 30 s. After that, the client receives the error `join timeout`.
     pub join_timeout: Duration,
-    /// How long a waiting callback may continue when its channel has to end. Default: 5 s. Then it is dropped at its
-    /// `await`, with a warning.
+    /// How long a running callback has to finish when its channel closes.
     ///
-    /// When a connection ends, the channel still handles the events and infos that are queued behind the callback, and
-    /// each gets a full period of its own. They must begin within 60 s, or within one period if that is longer. In a
-    /// drain, they must begin within one period. Until its queued events are handled, the connection counts towards the
-    /// limits on connections. `terminate` also gets a full period, but does not run if a callback was cancelled.
+    /// Default: 5 s. After this grace period, the server cancels the callback at its `await` and logs a warning.
+    /// `terminate` gets its own grace period, but doesn't run if a callback was canceled.
     ///
-    /// If the connection has ended before the drain, its queued events get at most one period more. If the client
-    /// leaves and stays connected, they have no time limit, until a new join of the topic arrives more than one period
-    /// after the leave. The channel keeps its presences until they are handled.
+    /// # Queued messages
+    /// When a connection closes, the channel still handles the events and info messages that are queued behind the
+    /// callback. Each one gets its own grace period, but must start within a deadline:
+    ///
+    /// | situation | deadline |
+    /// |---|---|
+    /// | the connection closes | 60 s, or one grace period if that is longer |
+    /// | the server drains | one grace period |
+    /// | the connection closed before a drain | at most one more grace period |
+    /// | the client leaves but stays connected | none, until the client rejoins the topic more than one grace period after leaving |
+    ///
+    /// Until the queued events have been handled, the channel keeps its presences, and a closed connection still counts
+    /// toward the connection limits.
     ///
     /// The server drops the queued events in these cases:
     ///
-    /// - The client joins again without a leave.
-    /// - The client is logged out or kicked, or its login expires, even after the close.
+    /// - The client joins again without leaving first.
+    /// - The client is logged out or kicked, or its token expires, even after the connection has closed.
     /// - The server closes the connection because the client broke a rule, or because the node fell behind.
-    /// - A callback panics or stops the channel, or too many infos queue up.
-    /// - The queue is so full that the server pauses reading for too long.
-    /// - The input budget overflows, and this client has the longest queue.
+    /// - A callback panics or stops the channel, or too many info messages are queued.
+    /// - The queue is so full that the server has to pause reading for too long.
+    /// - The input budget is exhausted, and this client has the longest queue.
     pub shutdown_grace: Duration,
     pub(crate) compress: Option<DeflateConfig>,
     pub(crate) longpoll: Option<LongPollOptions>,
     pub(crate) error_handler: Option<ErrorHandler>,
     pub(crate) tells_refusals: bool,
-    /// The level at which connecting and refused clients are logged. Default: info. `None`: not at all.
-    /// A refused renewal is logged at info, unless this level is more severe or `None`.
+    /// The log level for accepted and rejected connections, or `None` to disable this logging.
+    ///
+    /// Default: info. A rejected renewal is logged at info, unless this level is more severe or `None`.
     pub log: Option<Level>,
     pub(crate) transport_log: Option<Level>,
     pub(crate) drainer: Drainer,
@@ -194,12 +220,14 @@ impl MountOptions {
         Self { path: path.into(), ..self }
     }
 
-    /// Adds a serializer after the existing ones: `with_serializer(Msgpack, "~> 3.0.0")`. The client sends its protocol
-    /// version as the `vsn` parameter, or has version 1.0.0, and gets the first serializer that matches. Default:
-    /// [`V1Json`] for `~> 1.0.0`, and [`V2Json`] for `~> 2.0.0`.
+    /// Adds a serializer for clients that request a matching protocol version.
     ///
-    /// A requirement is `~> 3.0.0` (3.0.x), `~> 3.0` (3.x), `>= 3.0.0` or `3.0.0`. With any other, the endpoint does
-    /// not start.
+    /// For example, `with_serializer(Msgpack, "~> 3.0.0")` enables MessagePack. A client sends its version in the `vsn`
+    /// parameter, which defaults to 1.0.0, and the server uses the first serializer that matches. New serializers are
+    /// added after the existing ones. Default: [`V1Json`] for `~> 1.0.0`, and [`V2Json`] for `~> 2.0.0`.
+    ///
+    /// The requirement must have one of the forms `~> 3.0.0` (any 3.0.x), `~> 3.0` (any 3.x), `>= 3.0.0` or `3.0.0`.
+    /// Otherwise, the endpoint fails to start.
     #[must_use]
     pub fn with_serializer(mut self, serializer: impl Serializer, requirement: impl Into<String>) -> Self {
         self.serializers.push((Arc::new(serializer), requirement.into()));
@@ -218,38 +246,44 @@ impl MountOptions {
         Self { check_origin, ..self }
     }
 
-    /// Sets whether a request needs the `_csrf_token` parameter to use its [session](Self::with_session). Default: yes.
-    /// Without this check, and with [`CheckOrigin::Any`], any page could act for a logged-in user, so such an endpoint
-    /// does not start.
+    /// Sets whether a request needs the `_csrf_token` parameter to use its [session](Self::with_session).
+    ///
+    /// Default: `true`. If you disable this check and also use [`CheckOrigin::Any`], any page could act on behalf of a
+    /// logged-in user, so the endpoint fails to start.
     #[must_use]
     pub fn with_check_csrf(self, check_csrf: bool) -> Self {
         Self { check_csrf, ..self }
     }
 
-    /// Sets whether clients may send a token as a subprotocol, as phoenix.js does with its `authToken`. Default: no.
-    /// This is useful because browsers cannot send headers with an upgrade, and a token in the URL ends up in logs.
+    /// Sets whether clients can send a token as a subprotocol, as the `authToken` option of phoenix.js does.
     ///
-    /// [`ConnectInfo::auth_token`](crate::ConnectInfo::auth_token) returns the token, and the server selects the
-    /// `phoenix` subprotocol. If this option is off, the server ignores such a token and logs a warning.
+    /// Default: `false`, in which case the server ignores such a token and logs a warning. If enabled, the server
+    /// selects the `phoenix` subprotocol, and [`ConnectInfo::auth_token`](crate::ConnectInfo::auth_token) returns the
+    /// token.
+    ///
+    /// This is useful because browsers can't set headers on a WebSocket, and a token in the URL ends up in logs.
     #[must_use]
     pub fn with_auth_token(self, auth_token: bool) -> Self {
         Self { auth_token, ..self }
     }
 
-    /// Sets the supported subprotocols, the preferred one first. The server selects the first one that the client also
-    /// offers. It rejects a client that offers only other subprotocols, but accepts a client that offers none. By
-    /// default, the server ignores the offer.
+    /// Sets the supported subprotocols, in order of preference.
+    ///
+    /// The server selects the first one that the client also offers. It rejects a client that offers only other
+    /// subprotocols, but accepts a client that offers none. By default, the server ignores the offer.
     #[must_use]
     pub fn with_subprotocols(self, subprotocols: impl IntoIterator<Item = impl Into<String>>) -> Self {
         Self { subprotocols: Some(subprotocols.into_iter().map(Into::into).collect()), ..self }
     }
 
-    /// Sets a hook that finds the session of a client. It gets the request's cookies and `_csrf_token`, and
+    /// Sets a function that looks up a client's session from its cookies.
+    ///
+    /// The function receives the request's cookies and `_csrf_token` parameter. In `connect`,
     /// [`ConnectInfo::session`](crate::ConnectInfo::session) returns its result.
     ///
-    /// Browsers send cookies even if a page of another site opens the connection. So with
-    /// the [CSRF check](Self::with_check_csrf), the hook runs only if there is a token, and has to compare it with the
-    /// token of the session, which only your own pages know.
+    /// **Your function must compare the CSRF token with the one stored in the session.** Browsers send cookies even
+    /// when a page on another site opens the connection, but only your own pages know the token. While the [CSRF
+    /// check](Self::with_check_csrf) is enabled, the function runs only for requests that include a token.
     #[must_use]
     pub fn with_session<T: Send + Sync + 'static>(
         self,
@@ -258,8 +292,10 @@ impl MountOptions {
         Self { session: Some(SessionHook::new(hook)), ..self }
     }
 
-    /// Sets a value for all connections of this mount, which [`ConnectInfo::value`](crate::ConnectInfo::value) returns,
-    /// for example to distinguish two mounts of the same socket. It replaces an earlier value of the same type.
+    /// Attaches a value to this mount, which `connect` can read with [`ConnectInfo::value`](crate::ConnectInfo::value).
+    ///
+    /// Use it to tell apart two mounts of the same socket type, for example. The value replaces any earlier value of
+    /// the same type.
     #[must_use]
     pub fn with_value<T: Send + Sync + 'static>(mut self, value: T) -> Self {
         self.values.insert(value);
@@ -278,27 +314,34 @@ impl MountOptions {
         Self { longpoll: Some(longpoll), ..self }
     }
 
-    /// Enables server-sent events at the mount's path + `/sse`, so that an `EventSource` or curl can follow up to 16
-    /// topics: `GET /socket/sse?topic=orders:7&topic=news`. The server calls [`connect`](crate::Socket::connect) with
-    /// the query, and [`join`](crate::Channel::join) for each topic. A client that comes back gets the messages that it
-    /// has missed, if the topic has a [history](crate::Endpoint::with_history). See `docs/guide/sse.md`.
+    /// Enables server-sent events, so that an `EventSource` or curl can follow topics.
     ///
-    /// The mount's origin check and limits apply. Its serializers, timeout, compression and error handler do not.
+    /// The stream is served at `/sse` under the mount's path, and can follow up to 16 topics:
+    /// `GET /socket/sse?topic=orders:7&topic=news`. The server calls [`connect`](crate::Socket::connect) with the query
+    /// parameters, and then [`join`](crate::Channel::join) for each topic. If a topic has a
+    /// [history](crate::Endpoint::with_history), a client that reconnects receives the messages it missed. For the
+    /// guide, see `docs/guide/sse.md`.
     ///
-    /// If a client does not read the rest of a stream that has ended, the server cuts it off after 5 s, or after 10 s
-    /// over HTTP/2. If the endpoint is mounted in another server, that server decides how long the connection stays.
+    /// The mount's origin check and limits apply to these streams. Its serializers, timeout, compression and error
+    /// handler don't.
+    ///
+    /// If a stream has ended and the client doesn't read the rest of it, the server cuts the client off after 5 s, or
+    /// after 10 s over HTTP/2. If the endpoint is mounted in another server, that server decides how long the
+    /// connection stays open.
     #[must_use]
     pub fn with_sse(self) -> Self {
         Self { sse: true, ..self }
     }
 
-    /// Sets how long a client may be silent; `None` for no limit.
+    /// Sets how long a client can stay silent before the server closes the connection.
+    ///
+    /// Default: 60 s. `None` disables the [timeout](Self::timeout).
     #[must_use]
     pub fn with_timeout(self, timeout: impl Into<Option<Duration>>) -> Self {
         Self { timeout: timeout.into(), ..self }
     }
 
-    /// Sets the size of the largest frame and message, in bytes.
+    /// Sets the [maximum size](Self::max_frame_size) of a frame or message, in bytes. Default: 10,000,000.
     #[must_use]
     pub fn with_max_frame_size(self, max_frame_size: usize) -> Self {
         Self { max_frame_size, ..self }
@@ -312,7 +355,7 @@ impl MountOptions {
         Self { validate_utf8, ..self }
     }
 
-    /// Sets how many malformed messages of one client get an error as the reply.
+    /// Sets how many [malformed messages](Self::max_malformed) a client can send before it's disconnected. Default: 0.
     #[must_use]
     pub fn with_max_malformed(self, max_malformed: u32) -> Self {
         Self { max_malformed, ..self }
@@ -325,7 +368,7 @@ impl MountOptions {
         Self { compress: Some(compress), ..self }
     }
 
-    /// Sets how many channels a client may join.
+    /// Sets the [maximum number of channels](Self::max_channels_per_transport) per client. Default: 100.
     #[must_use]
     pub fn with_max_channels_per_transport(self, max_channels_per_transport: usize) -> Self {
         Self { max_channels_per_transport, ..self }
@@ -338,19 +381,20 @@ impl MountOptions {
         Self { max_subscriptions, ..self }
     }
 
-    /// Sets how many messages may wait for one channel.
+    /// Sets how many messages can be queued for one channel. See [`max_mailbox_messages`](Self::max_mailbox_messages).
     #[must_use]
     pub fn with_max_mailbox_messages(self, max_mailbox_messages: usize) -> Self {
         Self { max_mailbox_messages, ..self }
     }
 
-    /// Sets how many bytes of payload may wait for one channel.
+    /// Sets how many payload bytes can be queued for one channel. See [`max_mailbox_bytes`](Self::max_mailbox_bytes).
     #[must_use]
     pub fn with_max_mailbox_bytes(self, max_mailbox_bytes: usize) -> Self {
         Self { max_mailbox_bytes, ..self }
     }
 
-    /// Sets how many bytes of payload may wait for all channels of a client.
+    /// Sets how many payload bytes can be queued for all of a client's channels. See
+    /// [`max_waiting_bytes`](Self::max_waiting_bytes).
     #[must_use]
     pub fn with_max_waiting_bytes(self, max_waiting_bytes: usize) -> Self {
         Self { max_waiting_bytes, ..self }
@@ -363,27 +407,31 @@ impl MountOptions {
         Self { rate_limits: Some(rate_limits), ..self }
     }
 
-    /// Sets how many connections on this node may have the same [`Socket::id`](crate::Socket::id). The server rejects
-    /// further connections with 429. Default: `None`, no limit, because an id may be one person or a whole company.
+    /// Limits how many connections on this node can share the same [`Socket::id`](crate::Socket::id).
+    ///
+    /// Default: `None`, which means no limit, because an ID may stand for one person or for a whole company. Above the
+    /// limit, the server rejects connections with 429.
     #[must_use]
     pub fn with_max_connections_per_id(self, max_connections_per_id: impl Into<Option<usize>>) -> Self {
         Self { max_connections_per_id: max_connections_per_id.into(), ..self }
     }
 
-    /// Sets how long `join` may take.
+    /// Sets the [time limit](Self::join_timeout) for `join`. Default: 30 s.
     #[must_use]
     pub fn with_join_timeout(self, join_timeout: Duration) -> Self {
         Self { join_timeout, ..self }
     }
 
-    /// Sets how long a waiting callback may continue when its channel has to end.
+    /// Sets [how long a running callback has to finish](Self::shutdown_grace) when its channel closes. Default: 5 s.
     #[must_use]
     pub fn with_shutdown_grace(self, shutdown_grace: Duration) -> Self {
         Self { shutdown_grace, ..self }
     }
 
-    /// Sets the response to connections that were rejected with a payload. Default: the status of the [`Refusal`],
-    /// without a body. Pages in a browser cannot read the status or the body, but other clients can.
+    /// Sets a function that builds the HTTP response when a connection is rejected with a payload.
+    ///
+    /// By default, the response has the status of the [`Refusal`] and no body. Web pages can't read the status or the
+    /// body, but other clients can.
     #[must_use]
     pub fn with_error_handler(
         self,
@@ -392,23 +440,29 @@ impl MountOptions {
         Self { error_handler: Some(Arc::new(handler)), ..self }
     }
 
-    /// Sets whether the server accepts a rejected connection, and immediately closes it with the reason. A page in a
-    /// browser can read the reason of a Close frame, but neither the status nor the body of a failed upgrade. The close
-    /// code is 4000 plus the [status](Refusal::status), such as 4403.
+    /// Sets whether the server tells rejected clients the reason in a Close frame.
     ///
-    /// Default: no. A client that asks, as Wingbeat's clients do, then gets the close code 3003 for a 401 or 403,
-    /// without a reason.
+    /// A web page can read the reason in a Close frame, but not the status or body of a failed upgrade. If you enable
+    /// this option, the server completes the upgrade for a rejected client, and then immediately closes the connection.
+    /// The close code is 4000 plus the [status](Refusal::status), such as 4403.
+    ///
+    /// Default: `false`. In that case, a client can still ask for a close code, as Wingbeat's clients do. It then
+    /// receives code 3003 for a 401 or 403, without a reason.
     #[must_use]
     pub fn with_told_refusals(self, tells_refusals: bool) -> Self {
         Self { tells_refusals, ..self }
     }
 
-    /// Sets whether the server replies `error` to a push that the channel cannot parse. Default: no, such a push ends
-    /// the channel with `phx_error`, as in Phoenix.
+    /// Sets whether the server sends an `error` reply when a channel can't parse a push.
     ///
-    /// The reply has the `reason` "invalid payload" or "unknown event", a `field` such as `card.text`, and a `message`.
-    /// With this option, a refusal that comes from a [`PayloadError`](crate::PayloadError) also names the field, for
-    /// example after `payload.parse()?` in `join`.
+    /// Default: `false`, in which case such a push closes the channel with `phx_error`, as in Phoenix.
+    ///
+    /// The reply contains a `reason` ("invalid payload" or "unknown event"), a `field` such as `card.text`, and a
+    /// `message`. With this option, a rejection that comes from a [`PayloadError`](crate::PayloadError) also names the
+    /// field, for example after `payload.parse()?` in `join`.
+    ///
+    /// If you implement `Deserialize` yourself, your error text is exposed to clients in `message`. For errors inside
+    /// flattened, untagged or internally tagged types, the path in `field` may be incomplete or missing.
     #[must_use]
     pub fn with_payload_errors(self, tells_payload_errors: bool) -> Self {
         Self { tells_payload_errors, ..self }
@@ -420,13 +474,13 @@ impl MountOptions {
         Self { drainer, ..self }
     }
 
-    /// Sets at which level clients that connect are logged; `None` not at all.
+    /// Sets the log level for accepted and rejected connections, or `None` to disable this logging. Default: info.
     #[must_use]
     pub fn with_log(self, log: Option<Level>) -> Self {
         Self { log, ..self }
     }
 
-    /// Sets the level at which requests to this mount are logged, with masked secrets. Default: `None`, not at all.
+    /// Sets the log level for requests to this mount. Secrets are masked. Default: `None`, which disables this logging.
     #[must_use]
     pub fn with_transport_log(self, transport_log: Option<Level>) -> Self {
         Self { transport_log, ..self }

@@ -15,7 +15,7 @@ use crate::delivery::{SlowPolicy, WhenSlow};
 use crate::limits::Rate;
 use crate::telemetry::RouteHistograms;
 
-/// The channels of a socket, in the order in which they are tried.
+/// A socket's routes, which map topics to channel types. The first matching route wins.
 ///
 /// ```
 /// # use wingbeat_channels::*;
@@ -53,7 +53,7 @@ pub(crate) struct Route {
     pub(crate) has_asked: AtomicBool,
 }
 
-/// The options of one route. [`Routes::channel`] returns them, so that you can change them.
+/// Options for one route, as returned by [`Routes::channel`].
 ///
 /// ```
 /// # use wingbeat_channels::{Channel, Rate, Routes, Socket, WhenSlow};
@@ -79,16 +79,20 @@ impl RouteOptions {
         self
     }
 
-    /// Sets how many broadcasts of a topic may wait for one client before some are dropped, as a number of messages and
-    /// bytes. Default: 256, and 256 KiB. All topics of a connection together have less than 1 MiB and 1,024 messages.
+    /// Limits how many of a topic's broadcasts can be queued for one client before the server starts dropping them.
+    ///
+    /// Default: 256 messages and 256 KiB. Across all of a connection's topics, the total stays below 1,024 messages and
+    /// 1 MiB.
     pub fn with_max_unsent_broadcasts(&mut self, messages: usize, bytes: usize) -> &mut Self {
         self.slow.max_messages = messages;
         self.slow.max_bytes = bytes;
         self
     }
 
-    /// Adds events whose broadcasts are never dropped. A client that is too slow for them is disconnected.
-    /// `presence_state`, `presence_diff` and `presence_count` are never dropped, either.
+    /// Adds events whose broadcasts must never be dropped.
+    ///
+    /// If a client is too slow to receive these events, the server disconnects it. `presence_state`, `presence_diff`
+    /// and `presence_count` are always treated this way.
     pub fn with_never_dropped(&mut self, events: impl IntoIterator<Item = impl Into<Box<str>>>) -> &mut Self {
         self.slow.never_dropped.extend(events.into_iter().map(Into::into));
         self
@@ -100,27 +104,32 @@ impl RouteOptions {
         self
     }
 
-    /// Sets whether a client that reads again gets the event [`DROPPED`](crate::DROPPED) with the number of broadcasts
-    /// that it has missed. Clients that do not know the event ignore it. Default: yes.
+    /// Sets whether the server tells a slow client how many broadcasts it missed.
+    ///
+    /// Default: `true`. The client receives a [`DROPPED`](crate::DROPPED) event once it resumes reading. Clients that
+    /// don't recognize the event ignore it.
     pub fn with_drop_reports(&mut self, reports_drops: bool) -> &mut Self {
         self.slow.reports_drops = reports_drops;
         self
     }
 
-    /// Sets how often one client may push to one topic of this route, with all events together. Default: no limit.
-    /// Only `reauth` is counted apart: at the same rate, unless it has [its own rate](Self::with_event_rate_limit).
+    /// Limits how often one client can push to one topic on this route, counting all events together.
     ///
-    /// The server counts pushes in one token bucket for each limited topic and event. A bucket outlives its channel, so
-    /// that leaving and joining again does not reset the limit. A client may have four times as many buckets as its
-    /// channels can need at once. Beyond that, the server refuses pushes that need a new bucket until an old one has
+    /// Default: no limit. The `reauth` event is counted separately, at the same rate unless you give it [its
+    /// own](Self::with_event_rate_limit).
+    ///
+    /// The server keeps one token bucket for each limited topic and event. A bucket outlives its channel, so leaving
+    /// and rejoining doesn't reset the limit. A client can have four times as many buckets as its channels could need
+    /// at one time. Above that limit, the server rejects pushes that need a new bucket until an old bucket has
     /// refilled.
     pub fn with_rate_limit(&mut self, rate: Rate) -> &mut Self {
         self.topic = Some(rate);
         self
     }
 
-    /// Sets how often one client may push `event` to one topic of this route. These pushes also count for
-    /// [`with_rate_limit`](Self::with_rate_limit).
+    /// Limits how often one client can push `event` to one topic on this route.
+    ///
+    /// These pushes also count toward [`with_rate_limit`](Self::with_rate_limit).
     pub fn with_event_rate_limit(&mut self, event: impl Into<Box<str>>, rate: Rate) -> &mut Self {
         self.events.push((event.into(), rate));
         self

@@ -14,7 +14,7 @@ use crate::header_parts::header_parts;
 /// The value that [`ConnectInfo::session`](crate::ConnectInfo::session) returns. The application chooses its type.
 pub(crate) type CookieSession = Box<dyn Any + Send + Sync>;
 
-/// The parts of a request that a session hook gets: its cookies and its CSRF token.
+/// The cookies and CSRF token of a request, as passed to a [session function](crate::MountOptions::with_session).
 #[derive(Clone, Copy)]
 pub struct SessionRequest<'a> {
     /// The `Cookie` fields, without the cookies that are not UTF-8.
@@ -23,13 +23,16 @@ pub struct SessionRequest<'a> {
 }
 
 impl<'a> SessionRequest<'a> {
-    /// The `Cookie` field; the first, if there are several, as HTTP/2 allows. Cookies that are not UTF-8 are left out.
+    /// Returns the `Cookie` header, without any cookies that aren't UTF-8.
+    ///
+    /// If the request has several such headers, as HTTP/2 allows, this returns the first one.
     pub fn cookies(&self) -> Option<&'a str> {
         self.fields.first().map(String::as_str)
     }
 
-    /// The value of the cookie with this name, as it was sent. If there are several, the first one. Cookies that are
-    /// not UTF-8 are left out.
+    /// Returns the value of the named cookie, exactly as it was sent.
+    ///
+    /// If several cookies have this name, this returns the first one. Cookies that aren't UTF-8 are skipped.
     pub fn cookie(&self, name: &str) -> Option<&'a str> {
         let mut pairs = self.fields.iter().flat_map(|field| field.split(';')).filter_map(|pair| pair.split_once('='));
         // Trims only ASCII spaces. `trim` would also remove Unicode spaces, so a cookie whose name begins with one
@@ -37,8 +40,9 @@ impl<'a> SessionRequest<'a> {
         pairs.find(|(key, _)| key.trim_ascii() == name).map(|(_, value)| value.trim_ascii().trim_matches('"'))
     }
 
-    /// The parameter `_csrf_token`. Compare it, in constant time, with the token of the session. `None` only if
-    /// [the CSRF check](crate::MountOptions::with_check_csrf) is off.
+    /// Returns the `_csrf_token` parameter. Compare it with the session's token in constant time.
+    ///
+    /// Returns `None` only if [the CSRF check](crate::MountOptions::with_check_csrf) is disabled.
     pub fn csrf_token(&self) -> Option<&'a str> {
         self.csrf_token
     }
