@@ -145,17 +145,17 @@ impl Envelope {
         &self.origin
     }
 
-    /// The topic to which the broadcast is delivered.
+    /// Returns the topic to which the broadcast is delivered.
     pub fn topic(&self) -> &str {
         &self.topic
     }
 
-    /// The event.
+    /// Returns the event.
     pub fn event(&self) -> &str {
         &self.event
     }
 
-    /// The payload: a JSON object, or bytes.
+    /// Returns the payload: a JSON object, or bytes.
     pub fn payload(&self) -> &Payload {
         &self.payload
     }

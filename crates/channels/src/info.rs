@@ -38,7 +38,7 @@ impl Info {
         info.downcast().map(|value| *value).map_err(|info| Self(Some(info)))
     }
 
-    /// Whether the value is a `T`.
+    /// Returns whether the value is a `T`.
     pub fn is<T: 'static>(&self) -> bool {
         self.downcast_ref::<T>().is_some()
     }

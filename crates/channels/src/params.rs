@@ -58,7 +58,7 @@ pub enum Param {
 }
 
 impl Param {
-    /// The text of the parameter; `None` for a list or a map.
+    /// Returns the text of the parameter; `None` for a list or a map.
     pub fn as_str(&self) -> Option<&str> {
         match self {
             Self::Text(text) => Some(text),
@@ -113,7 +113,7 @@ impl Params {
         pairs.filter(move |(key, _)| decode(key).is_ok_and(|key| key == name)).map(|(_, value)| decode(value))
     }
 
-    /// The text of the parameter `name`; `None` if it does not exist or is nested.
+    /// Returns the text of the parameter `name`, or `None` if it does not exist or is nested.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.param(name)?.as_str()
     }

@@ -42,7 +42,7 @@ pub enum Reason {
     /// A long-polling client stopped sending requests.
     Inactive,
     /// The server removed the client from the topic ([`EndpointHandle::kick`](crate::EndpointHandle::kick)). The client
-    /// does not rejoin by itself.
+    /// does not rejoin automatically.
     Kicked,
     /// The client's credentials expired.
     ///

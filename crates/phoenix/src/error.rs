@@ -9,11 +9,13 @@ use serde_json::error::Category;
 
 use crate::shorten::shorten;
 
-/// The peer sent a malformed message. Phoenix closes the connection with 1011 (protocol.md, "Routing").
+/// The error returned when the peer sends a malformed message.
+///
+/// Phoenix responds by closing the connection with code 1011 (protocol.md, "Routing").
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum DecodeError {
-    /// The frame is not JSON, or not the JSON of a message.
+    /// The frame isn't valid JSON, or doesn't have the shape of a message.
     #[error("not a message: {0}")]
     Json(serde_json::Error),
     /// The binary frame is malformed.
@@ -24,7 +26,7 @@ pub enum DecodeError {
         /// The offset in the frame, in bytes.
         at: usize,
     },
-    /// The frame is not MessagePack, or not the MessagePack of a message.
+    /// The frame isn't valid MessagePack, or doesn't have the shape of a message.
     #[error("not a message: {0}")]
     Msgpack(rmp_serde::decode::Error),
     /// This serializer does not support frames of this kind, `text` or `binary`.
@@ -33,7 +35,7 @@ pub enum DecodeError {
 }
 
 impl DecodeError {
-    /// The error without any data from the frame, for logs: the data may be secret.
+    /// Describes the error without quoting the frame, which may contain secrets. Use this for logging.
     pub fn outline(&self) -> String {
         match self {
             Self::Json(error) => outline(error),
@@ -46,7 +48,7 @@ impl DecodeError {
     }
 }
 
-/// The application tried to send a message that the protocol cannot express.
+/// The error returned when the protocol can't represent a message.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum EncodeError {
@@ -73,11 +75,11 @@ pub enum EncodeError {
     Payload(#[from] PayloadError),
 }
 
-/// A payload does not match the type that the application asked for, or a value could not be serialized.
+/// The error returned when a payload doesn't match the requested type, or a value can't be serialized.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum PayloadError {
-    /// serde failed: the JSON does not match the type, or the value cannot be JSON.
+    /// The JSON doesn't match the type, or the value can't be represented as JSON.
     #[error("{0}")]
     Json(serde_json::Error),
     /// The payload is bytes, but JSON was expected.
@@ -89,8 +91,9 @@ pub enum PayloadError {
 }
 
 impl PayloadError {
-    /// The error without the values from the payload, for logs: they may be secret. Names of fields remain, as in
-    /// `user.age: invalid type: string, expected u8 at line 1 column 23`.
+    /// Describes the error without quoting the payload's values, which may be secret. Use this for logging.
+    ///
+    /// Field names are kept, as in `user.age: invalid type: string, expected u8 at line 1 column 23`.
     pub fn outline(&self) -> String {
         match self {
             Self::Json(error) => outline(error),
@@ -194,12 +197,14 @@ fn without_values(text: &str) -> Option<String> {
     Some(format!("{before}{shown}{}", &rest[end..]))
 }
 
-/// The client's `vsn` is not a version. Refuse the connection with 403 (protocol.md, "Connecting").
+/// The error returned when a client's `vsn` isn't a valid version.
+///
+/// Reject the connection with 403 (protocol.md, "Connecting").
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("vsn {0:?} is not a version of three components")]
 pub struct VsnError(pub(crate) String);
 
-/// The text is not a version [`Requirement`](crate::Requirement).
+/// The error returned when a string isn't a valid version [`Requirement`](crate::Requirement).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a requirement such as \"~> 3.0.0\", \">= 3.0.0\" or \"3.0.0\"")]
 pub struct RequirementError(pub(crate) String);

@@ -22,13 +22,7 @@ use crate::writing::to_json;
 /// The hint for the most frequent mistake in a [`FromEvent`] type.
 const UNTAGGED: &str = "the type lacks #[serde(tag = \"event\", content = \"payload\")]";
 
-/// A type for the events of a channel: any type that serde reads from `{"event": .., "payload": ..}`, or [`RawEvent`].
-///
-/// Usually an enum with `#[serde(tag = "event", content = "payload")]`. An event without a variant is an error. By
-/// default it ends the channel, as a missing clause of `handle_in` does in Phoenix.
-///
-/// A variant such as `Upload(Bytes)` takes a binary payload. Its one field is `bytes::Bytes`, `serde_bytes::ByteBuf`,
-/// or another type that asks serde for bytes.
+/// A type that a channel's incoming events can be parsed into.
 ///
 /// ```
 /// use serde::Deserialize;
@@ -46,12 +40,20 @@ const UNTAGGED: &str = "the type lacks #[serde(tag = \"event\", content = \"payl
 /// assert_eq!(said, Said::Message { text: "hi".into() });
 /// # Ok::<_, wingbeat_phoenix::PayloadError>(())
 /// ```
+///
+/// This trait is implemented for [`RawEvent`] and for any type that serde can deserialize from
+/// `{"event": .., "payload": ..}`. That's usually an enum with `#[serde(tag = "event", content = "payload")]`. An event
+/// with no matching variant is an error. By default, it closes the channel, as a missing `handle_in` clause does in
+/// Phoenix.
+///
+/// To accept a binary payload, use a variant such as `Upload(Bytes)`. Its only field must be `bytes::Bytes`,
+/// `serde_bytes::ByteBuf`, or another type that deserializes from bytes.
 pub trait FromEvent: Sized {
     /// Converts one event.
     ///
     /// # Errors
     ///
-    /// The event has no variant, or the payload does not match it.
+    /// Returns an error if the event has no variant, or the payload does not match it.
     fn from_event(event: &Name<'_>, payload: PayloadRef<'_>) -> Result<Self, PayloadError>;
 
     /// Converts one event, given what the server has already checked about its payload. Override this if your type
@@ -59,7 +61,7 @@ pub trait FromEvent: Sized {
     ///
     /// # Errors
     ///
-    /// The same as `from_event`.
+    /// Returns the same errors as `from_event`.
     #[inline]
     fn from_checked_event(event: &Name<'_>, payload: PayloadRef<'_>, _: PayloadCheck) -> Result<Self, PayloadError> {
         Self::from_event(event, payload)
@@ -138,10 +140,7 @@ fn read_again<T: DeserializeOwned>(
     Err(error)
 }
 
-/// An event with its unparsed payload. Use it in a channel that forwards payloads, or parses them in its own code.
-///
-/// The client chooses the name. Before you broadcast under that name, check that it is not
-/// [reserved](crate::events::is_reserved).
+/// An event with an unparsed payload, for channels that forward payloads or parse them manually.
 ///
 /// ```
 /// # use wingbeat_phoenix::*;
@@ -155,6 +154,9 @@ fn read_again<T: DeserializeOwned>(
 /// let upload = RawEvent { event: "upload".into(), payload: Payload::Binary(vec![1, 2, 3].into()) };
 /// assert_eq!(describe(upload), "an upload of 3 bytes");
 /// ```
+///
+/// The client chooses the event name. Before you broadcast under that name, check that it isn't
+/// [reserved](crate::events::is_reserved).
 #[derive(Clone, Debug)]
 pub struct RawEvent {
     /// The name of the event.
@@ -164,8 +166,7 @@ pub struct RawEvent {
 }
 
 impl RawEvent {
-    /// Splits a variant of an enum with `#[serde(tag = "event", content = "payload")]` into its name and its payload. A
-    /// variant without fields has the payload `{}`. [`FromEvent`] does the reverse.
+    /// Splits an enum variant into an event name and a payload.
     ///
     /// ```
     /// #[derive(serde::Serialize)]
@@ -179,9 +180,11 @@ impl RawEvent {
     /// # Ok::<_, wingbeat_phoenix::PayloadError>(())
     /// ```
     ///
-    /// # Errors
+    /// The enum must have the attribute `#[serde(tag = "event", content = "payload")]`. A variant without fields gets
+    /// the payload `{}`. For the reverse conversion, see [`FromEvent`].
     ///
-    /// serde cannot serialize `event`, or does not write it as `{"event": .., "payload": ..}`.
+    /// # Errors
+    /// Returns an error if `event` can't be serialized, or doesn't serialize to `{"event": .., "payload": ..}`.
     pub fn new<E: Serialize>(event: E) -> Result<Self, PayloadError> {
         let json = to_json(&event).map_err(PayloadError::Json)?;
         let Ok(TaggedEvent { event, payload }) = serde_json::from_str(json.get()) else {

@@ -26,9 +26,10 @@ pub struct Incoming<'a> {
     pub status: Option<Cow<'a, str>>,
     /// The payload; for a reply, its response.
     pub payload: RawPayload<'a>,
-    /// The text of the frame before the payload, if only a `]` follows the payload. A frame that starts with the same
-    /// head is the same message with another [payload](RawPayload::behind), so a client need not parse it. `None` for
-    /// replies, and if the serializer has no such fast path for this frame.
+    /// The text of the frame before the payload, if only a `]` follows the payload.
+    ///
+    /// A later frame that starts with the same text differs only in its [payload](RawPayload::behind), so a client can
+    /// skip parsing the rest. This is `None` for replies, and if the serializer has no such fast path for this frame.
     pub head: Option<&'a str>,
 }
 
@@ -65,7 +66,7 @@ impl<'a> RawPayload<'a> {
         Self(PayloadRepr::Json(text))
     }
 
-    /// The payload of the frame `text`, if it begins with this [head](Incoming::head) of an earlier frame.
+    /// Returns the payload of the frame `text` if it starts with the [head](Incoming::head) of an earlier frame.
     #[must_use]
     #[inline]
     pub fn behind(head: &str, text: &'a str) -> Option<Self> {
@@ -76,7 +77,7 @@ impl<'a> RawPayload<'a> {
     /// Parses the payload into a `T`, which may borrow from it.
     ///
     /// # Errors
-    /// The payload is bytes, invalid JSON, or does not match `T`.
+    /// Returns an error if the payload is bytes, invalid JSON, or does not match `T`.
     pub fn parse<T: Deserialize<'a>>(self) -> Result<T, PayloadError> {
         let text = match self.0 {
             PayloadRepr::Json(text) => text,
@@ -91,7 +92,7 @@ impl<'a> RawPayload<'a> {
     /// Checks that the payload is valid, without parsing it into a type.
     ///
     /// # Errors
-    /// The payload is invalid JSON.
+    /// Returns an error if the payload is invalid JSON.
     pub fn check(self) -> Result<PayloadRef<'a>, PayloadError> {
         match self.0 {
             PayloadRepr::Json(_) => self.parse::<&RawValue>().map(PayloadRef::Json),
@@ -102,12 +103,12 @@ impl<'a> RawPayload<'a> {
     /// Checks and copies the payload.
     ///
     /// # Errors
-    /// The same as [`check`](Self::check).
+    /// Returns the same errors as [`check`](Self::check).
     pub fn to_payload(self) -> Result<Payload, PayloadError> {
         self.check().map(PayloadRef::to_payload)
     }
 
-    /// The bytes of a binary payload; `None` for JSON.
+    /// Returns the bytes of a binary payload; `None` for JSON.
     pub fn as_binary(self) -> Option<&'a [u8]> {
         match self.0 {
             PayloadRepr::Json(_) => None,
@@ -115,7 +116,7 @@ impl<'a> RawPayload<'a> {
         }
     }
 
-    /// The size of the payload in bytes.
+    /// Returns the size of the payload in bytes.
     #[allow(clippy::len_without_is_empty, reason = "JSON is never empty")]
     pub fn len(self) -> usize {
         match self.0 {

@@ -23,31 +23,37 @@ pub mod events {
     pub const CLOSE: &str = "phx_close";
     /// From the client, on the topic [`PHOENIX`]: keeps the connection open.
     pub const HEARTBEAT: &str = "heartbeat";
-    /// Never sent to clients. A broadcast of this event to a socket's id closes that socket.
+    /// Never sent to clients. A broadcast of this event to a socket's ID closes that socket.
     pub const DISCONNECT: &str = "disconnect";
-    /// Never sent to clients. A broadcast of this event to a socket's id ends that socket's channel in the topic that
+    /// Never sent to clients. A broadcast of this event to a socket's ID ends that socket's channel in the topic that
     /// the payload names.
     pub const KICK: &str = "phx_kick";
-    /// From the client: new credentials for a channel, before the old ones expire; on the topic [`PHOENIX`], for the
-    /// socket. An extension of Wingbeat.
+    /// From the client: new credentials that renew a channel before it expires.
+    ///
+    /// On the [`PHOENIX`] topic, this event renews the socket instead. It's a Wingbeat extension.
     pub const REAUTH: &str = "reauth";
-    /// From the server, on the topic [`PHOENIX`]: the socket expires soon, so the client should send [`REAUTH`]. An
-    /// extension of Wingbeat.
+    /// From the server, on the [`PHOENIX`] topic: the socket expires soon, so the client should send [`REAUTH`].
+    ///
+    /// This is a Wingbeat extension.
     pub const EXPIRING: &str = "phx_expiring";
-    /// From the server, on the topic [`PHOENIX`]: the channel of the payload's `topic` expires soon, so the client should
-    /// send [`REAUTH`] there. An extension of Wingbeat.
+    /// From the server, on the [`PHOENIX`] topic: a channel expires soon.
+    ///
+    /// The client should send [`REAUTH`] to the `topic` named in the payload. This is a Wingbeat extension.
     pub const CHANNEL_EXPIRING: &str = "phx_channel_expiring";
-    /// From the server: the client's position in the history of the topic. An extension of Wingbeat, sent only to
-    /// clients that ask for it.
+    /// From the server: the client's position in the topic's history.
+    ///
+    /// This is a Wingbeat extension, and is sent only to clients that ask for it.
     pub const HISTORY: &str = "phx_history";
-    /// From the server: a question, which the client should answer with [`ANSWER`]. An extension of Wingbeat.
+    /// From the server: a question, which the client should answer with [`ANSWER`]. This is a Wingbeat extension.
     pub const ASK: &str = "phx_ask";
-    /// From the client: the answer to an [`ASK`]. An extension of Wingbeat.
+    /// From the client: the answer to an [`ASK`]. This is a Wingbeat extension.
     pub const ANSWER: &str = "phx_answer";
-    /// From the server, just before the reply to a second join of a topic: the client has missed no broadcast between
-    /// its two joins. An extension of Wingbeat, sent only to clients that catch up by default.
+    /// From the server: the client has joined a topic a second time, and missed no broadcasts between its two joins.
+    ///
+    /// The server sends this just before the second join reply. It's a Wingbeat extension, and is sent only to clients
+    /// that recover missed messages by default.
     pub const HANDOVER: &str = "phx_handover";
-    /// From the client: sets its own presence state. An extension of Wingbeat's standalone server.
+    /// From the client: sets its own presence state. This is an extension that Wingbeat's standalone server supports.
     pub const PRESENCE: &str = "phx_presence";
     /// The topic of heartbeats.
     pub const PHOENIX: &str = "phoenix";
@@ -75,8 +81,10 @@ pub mod events {
     }
 }
 
-/// A topic or an event from a client. It should be a string, but may be any JSON: Phoenix does not check it before
-/// routing and returns it unchanged.
+/// A topic or event name sent by a client.
+///
+/// It should be a string, but can be any JSON value, because Phoenix doesn't validate it before routing and echoes it
+/// back unchanged.
 #[derive(Clone, Debug)]
 pub struct Name<'a> {
     /// The JSON text, if the frame was JSON.
@@ -110,7 +118,7 @@ impl<'a> Name<'a> {
         Self { json: Some(json), text: text.map(Cow::Borrowed) }
     }
 
-    /// The text; `None` if it is not a string.
+    /// Returns the text, or `None` if it is not a string.
     pub fn as_str(&self) -> Option<&str> {
         self.text.as_deref()
     }
@@ -120,7 +128,7 @@ impl<'a> Name<'a> {
         self.text
     }
 
-    /// The JSON text from the frame; `None` if the frame was not JSON.
+    /// Returns the JSON text from the frame, or `None` if the frame was not JSON.
     pub fn as_json(&self) -> Option<&str> {
         self.json
     }
@@ -137,7 +145,7 @@ impl<'a> From<&'a str> for Name<'a> {
 pub struct Message<'a> {
     /// The ref of the join that this message belongs to, or null.
     pub join_ref: Ref<'a>,
-    /// The client's ref of this message. The reply returns it.
+    /// The ref that the client assigned to this message. The reply carries the same ref.
     pub message_ref: Ref<'a>,
     /// The topic.
     pub topic: Name<'a>,
@@ -148,15 +156,16 @@ pub struct Message<'a> {
 }
 
 impl Message<'_> {
-    /// The size of the message without its topic, in bytes: what [`to_buf`](Self::to_buf) copies.
+    /// Returns the size of the message in bytes, excluding its topic. This is what [`to_buf`](Self::to_buf) copies.
     #[allow(clippy::len_without_is_empty, reason = "a message is never empty")]
     pub fn len(&self) -> usize {
         let event = self.event.as_str().map_or(0, str::len);
         self.join_ref.as_json().len() + self.message_ref.as_json().len() + event + self.payload.len()
     }
 
-    /// Makes an owned copy, which can wait in the queue of a channel. The copy has no topic, because all messages in
-    /// that queue have the same one.
+    /// Makes an owned copy that can be queued for a channel.
+    ///
+    /// The copy omits the topic, because all messages in a channel's queue have the same one.
     pub fn to_buf(&self) -> MessageBuf {
         MessageBuf {
             join_ref: self.join_ref.to_buf(),
@@ -178,13 +187,13 @@ pub struct MessageBuf {
 }
 
 impl MessageBuf {
-    /// The same as [`Message::len`].
+    /// See [`Message::len`].
     #[allow(clippy::len_without_is_empty, reason = "a message is never empty")]
     pub fn len(&self) -> usize {
         self.to_message("").len()
     }
 
-    /// Borrows the message again, with the `topic` of the queue.
+    /// Borrows this as a [`Message`] with the given `topic`.
     pub fn to_message<'a>(&'a self, topic: &'a str) -> Message<'a> {
         let event = self.event.as_deref().map_or(Name { json: Some("null"), text: None }, Name::from);
         Message {
@@ -252,8 +261,8 @@ pub enum Outgoing<'a> {
 }
 
 impl Outgoing<'_> {
-    /// Whether the payload is bytes. [`Serializer::is_binary`](crate::Serializer::is_binary) says whether the frame is
-    /// binary.
+    /// Returns whether the payload is bytes. [`Serializer::is_binary`](crate::Serializer::is_binary) says whether the
+    /// frame is binary.
     pub fn has_binary_payload(&self) -> bool {
         match self {
             Self::Push { payload, .. } | Self::Broadcast { payload, .. } => payload.is_binary(),

@@ -12,7 +12,7 @@ use crate::reading::from_json;
 use crate::shorten::shorten;
 use crate::writing::to_json;
 
-/// The payload of a message. JSON stays text, so forwarding it needs no parsing and changes no number.
+/// The data in a message, which is either JSON or bytes.
 ///
 /// ```
 /// use wingbeat_phoenix::Payload;
@@ -22,6 +22,8 @@ use crate::writing::to_json;
 /// assert_eq!(payload.parse::<Vec<String>>()?, ["a", "b"]);
 /// # Ok::<_, wingbeat_phoenix::PayloadError>(())
 /// ```
+///
+/// JSON is stored as text, so you can forward it without parsing it or losing precision in numbers.
 #[derive(Clone, Debug)]
 pub enum Payload {
     /// One JSON value.
@@ -35,12 +37,12 @@ impl Payload {
     ///
     /// # Errors
     ///
-    /// serde cannot serialize the value, such as a map whose keys are not strings.
+    /// Returns an error if the value can't be serialized, such as a map whose keys aren't strings.
     pub fn json(value: &(impl Serialize + ?Sized)) -> Result<Self, PayloadError> {
         to_json(value).map(Self::Json).map_err(PayloadError::Json)
     }
 
-    /// The empty object, `{}`.
+    /// Returns the empty object, `{}`.
     pub fn empty() -> Self {
         Self::Json(RawValue::from_string("{}".to_owned()).unwrap_or_default())
     }
@@ -63,12 +65,12 @@ impl Payload {
     ///
     /// # Errors
     ///
-    /// The payload is bytes, or does not match `T`.
+    /// Returns an error if the payload is bytes, or does not match `T`.
     pub fn parse<'a, T: Deserialize<'a>>(&'a self) -> Result<T, PayloadError> {
         self.borrow().parse()
     }
 
-    /// The JSON text; `None` if the payload is bytes.
+    /// Returns the JSON text, or `None` if the payload is bytes.
     pub fn as_json(&self) -> Option<&str> {
         match self {
             Self::Json(json) => Some(json.get()),
@@ -76,7 +78,7 @@ impl Payload {
         }
     }
 
-    /// The bytes; `None` if the payload is JSON.
+    /// Returns the bytes, or `None` if the payload is JSON.
     ///
     /// ```
     /// # use wingbeat_phoenix::*;
@@ -91,7 +93,7 @@ impl Payload {
         }
     }
 
-    /// Whether the payload is bytes.
+    /// Returns whether the payload is bytes.
     pub fn is_binary(&self) -> bool {
         matches!(self, Self::Binary(_))
     }
@@ -104,9 +106,10 @@ impl Payload {
         }
     }
 
-    /// Checks that the payload is an object or bytes, as pushes and broadcasts need it.
+    /// Checks that the payload is a JSON object or bytes, as required for pushes and broadcasts.
     ///
     /// # Errors
+    /// Returns [`EncodeError::NotAnObject`] for any other JSON value.
     ///
     /// [`EncodeError::NotAnObject`]: it is any other JSON.
     pub fn require_object(&self) -> Result<(), EncodeError> {
@@ -131,7 +134,7 @@ impl<'a> PayloadRef<'a> {
     ///
     /// # Errors
     ///
-    /// The payload is bytes, or does not match `T`.
+    /// Returns an error if the payload is bytes, or does not match `T`.
     pub fn parse<T: Deserialize<'a>>(self) -> Result<T, PayloadError> {
         match self {
             // If `T` does not accept null, try an empty object instead, as `FromEvent` does.
@@ -143,12 +146,12 @@ impl<'a> PayloadRef<'a> {
         }
     }
 
-    /// Whether the payload is bytes.
+    /// Returns whether the payload is bytes.
     pub fn is_binary(self) -> bool {
         matches!(self, Self::Binary(_))
     }
 
-    /// The size of the payload in bytes.
+    /// Returns the size of the payload in bytes.
     #[allow(clippy::len_without_is_empty, reason = "JSON is never empty")]
     pub fn len(self) -> usize {
         match self {
@@ -166,14 +169,16 @@ impl<'a> PayloadRef<'a> {
     }
 }
 
-/// A value that can be sent as a payload: anything that serde can serialize, such as `json!({..})` and your own types,
-/// or a [`Payload`] to forward.
+/// A value that can be sent as a payload.
+///
+/// This includes anything that serde can serialize, such as `json!({..})` or your own types, as well as an existing
+/// [`Payload`] that you want to forward.
 pub trait IntoPayload {
     /// Converts the value into a payload.
     ///
     /// # Errors
     ///
-    /// The same as [`Payload::json`].
+    /// Returns the same errors as [`Payload::json`].
     fn into_payload(self) -> Result<Payload, PayloadError>;
 }
 

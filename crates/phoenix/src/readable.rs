@@ -11,12 +11,12 @@ use crate::scan::scan_json;
 /// How deep a payload may be nested. MessagePack clients and many JSON parsers cannot read more than about 128 levels.
 pub const MAX_DEPTH: usize = 100;
 
-/// The check that the payload of a push has passed in the decoder.
+/// How thoroughly the decoder has validated a push's payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PayloadCheck {
-    /// It is bytes or valid JSON, which some clients may be unable to read.
+    /// The payload is bytes or valid JSON, but some clients may be unable to parse it.
     Valid,
-    /// It is JSON that every client can read: it is not nested too deeply, and no number is too large.
+    /// The payload is JSON that every client can parse: it isn't nested too deeply, and no number is too large.
     Readable,
 }
 

@@ -24,12 +24,14 @@ impl<'a> Ref<'a> {
         Self(Cow::Borrowed(json))
     }
 
-    /// The JSON text.
+    /// Returns the JSON text.
     pub fn as_json(&self) -> &str {
         &self.0
     }
 
-    /// The form for binary frames: the text of a string, nothing for `null`, and the JSON text of any other value.
+    /// Returns the ref as it's written in binary frames.
+    ///
+    /// That is a string's contents, an empty string for `null`, or the JSON text of any other value.
     pub fn to_text(&self) -> Cow<'_, str> {
         match self.0.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
             Some(inner) if !inner.contains('\\') => Cow::Borrowed(inner),
@@ -49,13 +51,14 @@ impl<'a> Ref<'a> {
         Some(inner.map_or_else(|| Cow::Owned(self.to_text().into_owned()), Cow::Borrowed))
     }
 
-    /// Whether the client sent `null`.
+    /// Returns whether the client sent `null`.
     pub fn is_null(&self) -> bool {
         self.0 == "null"
     }
 
-    /// Whether both refs are the same JSON value: `4` and `"4"` differ, `"4"` and `"\u0034"` do not (protocol.md,
-    /// "Refs").
+    /// Returns whether two refs are the same JSON value.
+    ///
+    /// For example, `4` and `"4"` are different, but `"4"` and `"\u0034"` are the same (protocol.md, "Refs").
     pub fn is_same(&self, other: &Ref<'_>) -> bool {
         self.0 == other.0
             || ((self.has_other_spellings() || other.has_other_spellings())
@@ -72,7 +75,7 @@ impl<'a> Ref<'a> {
         serde_json::from_str(&self.0).ok()
     }
 
-    /// Copies the ref. Up to 22 bytes need no allocation.
+    /// Makes an owned copy of the ref. Refs of up to 22 bytes don't allocate.
     pub fn to_buf(&self) -> RefBuf {
         let json = self.as_json();
         if self.is_null() {
@@ -92,8 +95,9 @@ impl<'a> Ref<'a> {
 /// The longest ref that a [`RefBuf`] stores without an allocation.
 const MAX_INLINE_BYTES: usize = 22;
 
-/// An owned [`Ref`]. It has 24 bytes and rarely needs an allocation, because clients use short refs: phoenix.js numbers
-/// its messages.
+/// An owned [`Ref`].
+///
+/// It takes 24 bytes and rarely allocates, because clients use short refs. For example, phoenix.js uses a counter.
 #[derive(Clone, Debug, Default)]
 pub struct RefBuf(RefStorage);
 
@@ -106,7 +110,7 @@ enum RefStorage {
 }
 
 impl RefBuf {
-    /// The ref for a number, as a JSON string such as `"12"`. Never allocates.
+    /// Returns the ref for a number, as a JSON string such as `"12"`. Never allocates.
     pub fn from_number(mut number: u64) -> Self {
         let mut bytes = [b'"'; MAX_INLINE_BYTES];
         let mut start = MAX_INLINE_BYTES - 1;
@@ -135,12 +139,12 @@ impl RefBuf {
         }
     }
 
-    /// Whether the ref is `null`.
+    /// Returns whether the ref is `null`.
     pub fn is_null(&self) -> bool {
         matches!(self.0, RefStorage::Null)
     }
 
-    /// The same as [`Ref::is_same`].
+    /// See [`Ref::is_same`].
     pub fn is_same(&self, other: &Ref<'_>) -> bool {
         self.as_bytes() == other.as_json().as_bytes() || self.as_ref().is_same(other)
     }

@@ -16,12 +16,12 @@ use core::ops::Deref;
 pub struct Topic(Arc<str>);
 
 impl Topic {
-    /// The whole topic.
+    /// Returns the whole topic.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The text after the first colon: `lobby` for `chat:lobby`. Empty if there is no colon.
+    /// Returns the text after the first colon: `lobby` for `chat:lobby`. Empty if there is no colon.
     ///
     /// ```
     /// # use wingbeat_phoenix::*;
@@ -112,7 +112,7 @@ impl fmt::Display for TopicPattern {
     }
 }
 
-/// A pattern has a star before its end.
+/// The error returned when a topic pattern contains a `*` anywhere but at the end.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("topic pattern {0:?} has a star before its end; expected an exact topic or a prefix such as \"room:*\"")]
 pub struct PatternError(String);

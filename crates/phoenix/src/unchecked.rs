@@ -8,9 +8,9 @@ use crate::scan::scan_json;
 /// A [`Message`] whose payload may be any text.
 #[derive(Debug)]
 pub struct UncheckedMessage<'a> {
-    /// As [`Message::join_ref`].
+    /// See [`Message::join_ref`].
     pub join_ref: Ref<'a>,
-    /// As [`Message::message_ref`].
+    /// See [`Message::message_ref`].
     pub message_ref: Ref<'a>,
     /// The topic.
     pub topic: Name<'a>,
@@ -21,7 +21,9 @@ pub struct UncheckedMessage<'a> {
 }
 
 impl<'a> UncheckedMessage<'a> {
-    /// The message, if its payload is one JSON value that every client can read. Otherwise the general decoder decides.
+    /// Returns the message if its payload is a single JSON value that every client can parse.
+    ///
+    /// If this returns `None`, fall back to the full decoder.
     #[inline]
     pub fn scan(self) -> Option<Message<'a>> {
         let Self { join_ref, message_ref, topic, event, payload } = self;
@@ -29,7 +31,7 @@ impl<'a> UncheckedMessage<'a> {
         Some(Message { join_ref, message_ref, topic, event, payload })
     }
 
-    /// As [`Message::len`], but with any spaces around the payload.
+    /// Like [`Message::len`], but with any spaces around the payload.
     #[allow(clippy::len_without_is_empty, reason = "a message is never empty")]
     #[inline]
     pub fn len(&self) -> usize {

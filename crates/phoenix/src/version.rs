@@ -20,7 +20,7 @@ impl FromStr for Version {
     type Err = VsnError;
 
     /// Parses three numbers without leading zeros, as Elixir's `Version` does. Pre-releases such as `2.0.0-rc.1` are
-    /// errors, because Phoenix refuses them.
+    /// errors, because Phoenix rejects them.
     fn from_str(vsn: &str) -> Result<Self, VsnError> {
         match components(vsn) {
             Some([Some(major), Some(minor), Some(patch)]) => Ok(Self([major, minor, patch])),
@@ -68,7 +68,7 @@ impl Requirement {
     /// `~> 2.0.0`, the versions of [`V2Json`](crate::V2Json).
     pub const V2: Self = Self { relation: Relation::SameMinor, version: Version([2, 0, 0]) };
 
-    /// Whether `version` meets the requirement.
+    /// Returns whether `version` meets the requirement.
     pub fn matches(&self, version: Version) -> bool {
         let Version([major, minor, _]) = self.version;
         match self.relation {

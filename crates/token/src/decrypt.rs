@@ -26,10 +26,13 @@ const LEGACY_NONCE_BYTES: usize = 12;
 const LEGACY_WRAP_DATA: &[u8] = b"";
 
 impl Tokens {
-    /// Decrypts a token for this salt, from [`encrypt`](Self::encrypt) or Phoenix.Token, also that of plug_crypto 1.
+    /// Decrypts a token that was encrypted with this salt, and returns its data.
+    ///
+    /// The token can come from [`encrypt`](Self::encrypt) or from Phoenix.Token, including the format of plug_crypto 1.
     ///
     /// # Errors
-    /// As [`verify`](Self::verify). A token that is only signed is [`Invalid`](TokenError::Invalid) here.
+    /// Returns the same errors as [`verify`](Self::verify). A token that is signed but not encrypted is
+    /// [`Invalid`](TokenError::Invalid).
     #[expect(single_use_lifetimes, reason = "an argument of `impl` type cannot leave it out")]
     pub fn decrypt<'t, T: DeserializeOwned>(
         &self,
@@ -39,10 +42,10 @@ impl Tokens {
         self.decrypt_with(salt, token, VerifyOptions::DEFAULT)
     }
 
-    /// As [`decrypt`](Self::decrypt), with another maximum age, time or leeway.
+    /// Like [`decrypt`](Self::decrypt), but lets you set the maximum age, current time and leeway.
     ///
     /// # Errors
-    /// As [`decrypt`](Self::decrypt).
+    /// Returns the same errors as [`decrypt`](Self::decrypt).
     #[expect(single_use_lifetimes, reason = "an argument of `impl` type cannot leave it out")]
     pub fn decrypt_with<'t, T: DeserializeOwned>(
         &self,
@@ -53,10 +56,10 @@ impl Tokens {
         verify_age(self.decrypt_payload(salt, token.into())?, options)?.into_data()
     }
 
-    /// As [`decrypt_with`](Self::decrypt_with), but also returns from when until when the token is valid.
+    /// Like [`decrypt_with`](Self::decrypt_with), but also returns the token's signing time and expiry time.
     ///
     /// # Errors
-    /// As [`decrypt`](Self::decrypt).
+    /// Returns the same errors as [`decrypt`](Self::decrypt).
     #[expect(single_use_lifetimes, reason = "an argument of `impl` type cannot leave it out")]
     pub fn decrypt_dated<'t, T: DeserializeOwned>(
         &self,

@@ -22,9 +22,7 @@ pub(super) const PREFIX: &str = "XCP.";
 pub(super) const NONCE_BYTES: usize = 24;
 
 impl Tokens {
-    /// Encrypts `data`, so that the client can neither read nor change it. The token is valid for a day. As with
-    /// [`sign`](Self::sign), the salt is the token's purpose. [`decrypt`](Self::decrypt) returns the data. Every token
-    /// is different, even with the same data.
+    /// Encrypts `data` into a token that the client can neither read nor change.
     ///
     /// ```
     /// # let tokens = wingbeat_token::Tokens::new("a secret that only this example uses")?;
@@ -33,16 +31,19 @@ impl Tokens {
     /// # Ok::<_, Box<dyn std::error::Error>>(())
     /// ```
     ///
+    /// The token is valid for one day, and [`decrypt`](Self::decrypt) returns its data. As with [`sign`](Self::sign),
+    /// the salt identifies the token's purpose. Each call returns a different token, even for the same data.
+    ///
     /// # Errors
-    /// As [`sign`](Self::sign), and [`SignError::KeyBytes`] if the key options ask for another length than 32.
+    /// Returns the same errors as [`sign`](Self::sign), or [`SignError::KeyBytes`] if the key length isn't 32 bytes.
     pub fn encrypt<T: Serialize + ?Sized>(&self, salt: &str, data: &T) -> Result<String, SignError> {
         self.encrypt_with(salt, data, SignOptions::DEFAULT)
     }
 
-    /// As [`encrypt`](Self::encrypt), with another maximum age or time.
+    /// Like [`encrypt`](Self::encrypt), but lets you set the maximum age and signing time.
     ///
     /// # Errors
-    /// As [`encrypt`](Self::encrypt).
+    /// Returns the same errors as [`encrypt`](Self::encrypt).
     pub fn encrypt_with<T: Serialize + ?Sized>(
         &self,
         salt: &str,

@@ -13,7 +13,7 @@ use sha2::{Sha256, Sha384, Sha512};
 /// limit, a key is derived again each time.
 const MAX_CACHED_KEYS: usize = 64;
 
-/// The hash function of PBKDF2. It does not change the hash function of the signature.
+/// The hash function that PBKDF2 uses to derive keys. It doesn't affect the signature's hash function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum KeyDigest {
     /// SHA-256, the default.
@@ -24,7 +24,11 @@ pub enum KeyDigest {
     Sha512,
 }
 
-/// How a key is derived from the secret and the salt. The defaults are those of Phoenix.Token.
+/// Options for deriving a key from the secret and the salt.
+///
+/// The defaults match those of Phoenix.Token. If you've changed Phoenix's key derivation options, such as
+/// `key_iterations`, set the same values here and pass them to
+/// [`Tokens::with_key_options`](crate::Tokens::with_key_options).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct KeyOptions {
@@ -34,7 +38,7 @@ pub struct KeyOptions {
 }
 
 impl KeyOptions {
-    /// SHA-256, 1000 rounds, 32 bytes.
+    /// The default options: SHA-256, 1,000 rounds and 32-byte keys.
     pub const DEFAULT: Self = Self {
         digest: KeyDigest::Sha256,
         iterations: NonZeroU32::new(1000).unwrap(),

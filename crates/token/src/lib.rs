@@ -1,7 +1,8 @@
 //! Signed and encrypted tokens in the Phoenix.Token format, so Wingbeat and Phoenix accept each other's tokens.
 //!
 //! Tokens signed with HS384 or HS512 are also accepted. In a token from Phoenix, integers can be up to 128 bits wide,
-//! and pids and references are decoded as bytes.
+//! pids and references are decoded as bytes, atoms as strings, and `nil` as `None`. Wingbeat never writes map keys as
+//! atoms, so match on string keys in Elixir.
 //!
 //! - **A token carries its own lifetime**: the signature covers the signing time and the maximum age.
 //! - **The signature or tag is verified before anything is decoded**, in constant time.
@@ -43,17 +44,16 @@ pub use verify::{Dated, TokenError, VerifyOptions};
 use keys::TokenKeys;
 use sign::fits;
 
-/// The shortest `secret_key_base` that is accepted, in bytes: 20.
+/// The minimum length of a `secret_key_base`: 20 bytes.
 pub const MIN_SECRET_BYTES: usize = 20;
 
-/// The longest token that is created or accepted, in bytes: 64 KiB.
+/// The maximum length of a token that can be created or accepted: 64 KiB.
 pub const MAX_TOKEN_BYTES: usize = 64 * 1024;
 
 /// How long a token is valid by default: one day.
 const DEFAULT_MAX_AGE: MaxAge = MaxAge::Within(Duration::from_secs(86_400));
 
-/// Signs and verifies, encrypts and decrypts with one `secret_key_base`. Cloning is cheap; all clones share the derived
-/// keys.
+/// Signs, verifies, encrypts and decrypts tokens with one `secret_key_base`.
 ///
 /// ```
 /// # use wingbeat_token::{Tokens, TokenError};
@@ -65,6 +65,8 @@ const DEFAULT_MAX_AGE: MaxAge = MaxAge::Within(Duration::from_secs(86_400));
 /// # Ok(())
 /// # }
 /// ```
+///
+/// Cloning is cheap, because all clones share the derived keys.
 #[derive(Clone)]
 pub struct Tokens {
     keys: Arc<TokenKeys>,
@@ -72,11 +74,12 @@ pub struct Tokens {
 }
 
 impl Tokens {
-    /// Uses the secret as it is written in the configuration: its bytes are the input of the key derivation, and are
-    /// not decoded from base64 first.
+    /// Creates a `Tokens` from a secret.
+    ///
+    /// The secret's bytes are used for key derivation exactly as given. They aren't decoded from base64 first.
     ///
     /// # Errors
-    /// [`SecretError::TooShort`] below [`MIN_SECRET_BYTES`].
+    /// Returns [`SecretError::TooShort`] if the secret is shorter than [`MIN_SECRET_BYTES`].
     pub fn new(secret_key_base: impl AsRef<[u8]>) -> Result<Self, SecretError> {
         let secret = secret_key_base.as_ref();
         if secret.len() < MIN_SECRET_BYTES {
@@ -85,8 +88,9 @@ impl Tokens {
         Ok(Self { keys: Arc::new(TokenKeys::new(secret)), key_options: KeyOptions::DEFAULT })
     }
 
-    /// Returns `Tokens` with the same secret, and other settings for deriving keys. The servers that sign and that
-    /// verify a token must use the same settings.
+    /// Returns a `Tokens` with the same secret but different key derivation options.
+    ///
+    /// The server that signs a token and the server that verifies it must use the same options.
     #[must_use]
     pub fn with_key_options(&self, key_options: KeyOptions) -> Self {
         Self { keys: Arc::clone(&self.keys), key_options }
@@ -109,7 +113,7 @@ impl fmt::Debug for Tokens {
 pub enum MaxAge {
     /// The token is valid for this duration. With zero, it is never valid.
     Within(Duration),
-    /// Forever. Only a change of the secret or the salt makes such a token invalid.
+    /// The token never expires. You can invalidate it only by changing the secret or the salt.
     Infinite,
 }
 
@@ -119,11 +123,11 @@ impl From<Duration> for MaxAge {
     }
 }
 
-/// The secret cannot be used. This is an error in the configuration.
+/// The error returned when the configured secret can't be used.
 #[derive(Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SecretError {
-    /// The secret has fewer than [`MIN_SECRET_BYTES`]. The value is its length.
+    /// The secret is shorter than [`MIN_SECRET_BYTES`]. The value is its length.
     #[error("secret key base is {0} bytes long, at least {MIN_SECRET_BYTES} are needed")]
     TooShort(usize),
 }

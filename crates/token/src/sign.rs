@@ -11,7 +11,7 @@ use super::verify::Algorithm;
 use super::{DEFAULT_MAX_AGE, MAX_TOKEN_BYTES, MaxAge, Tokens};
 use crate::etf::MAX_DEPTH;
 
-/// The maximum age of a new token, and when it was signed.
+/// Options for a new token: its maximum age and its signing time.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct SignOptions {
@@ -20,10 +20,10 @@ pub struct SignOptions {
 }
 
 impl SignOptions {
-    /// Valid for a day from now.
+    /// The default options, which make a token valid for one day from now.
     pub const DEFAULT: Self = Self { max_age: DEFAULT_MAX_AGE, signed_at: None };
 
-    /// Sets how long the token is valid, unless the options for verifying it say otherwise. Default: one day.
+    /// Sets how long the token is valid. Default: one day. The verifier can override this limit.
     #[must_use]
     pub fn with_max_age(self, max_age: impl Into<MaxAge>) -> Self {
         Self { max_age: max_age.into(), ..self }
@@ -42,11 +42,11 @@ impl Default for SignOptions {
     }
 }
 
-/// The data cannot be put into a token. This is a bug in the application.
+/// The error returned when data can't be stored in a token. This indicates a bug in the application.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SignError {
-    /// The data cannot be converted to a term: it has a float that is not finite, or its `Serialize` returns an error.
+    /// The data can't be serialized, because it contains a non-finite float or its `Serialize` implementation failed.
     #[error("data cannot be signed: {0}")]
     Unserializable(String),
     /// The data is nested too deeply to be decoded again.
@@ -55,7 +55,7 @@ pub enum SignError {
     /// The token would be longer than [`MAX_TOKEN_BYTES`]. The value is its length.
     #[error("token would be {0} bytes long, at most {MAX_TOKEN_BYTES} are allowed")]
     TooLong(usize),
-    /// Encryption needs keys of 32 bytes, but the key options have another length. The value is that length.
+    /// Encryption requires 32-byte keys, but the key options specify a different length. The value is that length.
     #[error("keys are {0} bytes long, encryption takes 32")]
     KeyBytes(usize),
 }
@@ -63,10 +63,7 @@ pub enum SignError {
 wingbeat_base::debug_as_sentence!(SignError);
 
 impl Tokens {
-    /// Signs `data`. The token is valid for a day. The salt is the token's purpose, not a secret: a token is valid only
-    /// for its own salt.
-    ///
-    /// Strings become binaries, structs become maps with string keys, `None` and `()` become `nil`, tuples stay tuples.
+    /// Signs `data` and returns a token that is valid for one day.
     ///
     /// ```
     /// # let tokens = wingbeat_token::Tokens::new("a secret that only this example uses")?;
@@ -77,13 +74,19 @@ impl Tokens {
     /// # Ok::<_, Box<dyn std::error::Error>>(())
     /// ```
     ///
+    /// The salt identifies the token's purpose, and doesn't have to be secret. A token is valid only with the salt it
+    /// was signed with. Clients can read the data in a signed token, so use [`encrypt`](Self::encrypt) to hide it.
+    ///
+    /// In Elixir, strings appear as binaries, structs as maps with string keys, `None` and `()` as `nil`, and tuples as
+    /// tuples.
+    ///
     /// # Errors
-    /// [`SignError`] if `data` cannot be converted to a term, or the token would be too long.
+    /// Returns a [`SignError`] if `data` can't be serialized, or if the token would be too long.
     pub fn sign<T: Serialize + ?Sized>(&self, salt: &str, data: &T) -> Result<String, SignError> {
         self.sign_with(salt, data, SignOptions::DEFAULT)
     }
 
-    /// As [`sign`](Self::sign), with another maximum age or time.
+    /// Like [`sign`](Self::sign), but lets you set the maximum age and signing time.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -95,7 +98,7 @@ impl Tokens {
     /// ```
     ///
     /// # Errors
-    /// As [`sign`](Self::sign).
+    /// Returns the same errors as [`sign`](Self::sign).
     pub fn sign_with<T: Serialize + ?Sized>(
         &self,
         salt: &str,

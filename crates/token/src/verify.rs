@@ -26,7 +26,7 @@ pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_encode_padding(false).with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// How the age of a token is checked.
+/// Options for checking a token's age.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct VerifyOptions {
@@ -36,23 +36,29 @@ pub struct VerifyOptions {
 }
 
 impl VerifyOptions {
-    /// The maximum age in the token, and the system's clock.
+    /// The default options, which use the token's own maximum age and the system clock.
     pub const DEFAULT: Self = Self { max_age: None, now: None, leeway: Duration::ZERO };
 
-    /// Sets how old a token may be. Default: the maximum age in the token.
+    /// Sets how old a token can be. Default: the maximum age stored in the token.
+    ///
+    /// If your Elixir code passes a `max_age` to `Phoenix.Token.verify`, set the same limit here. That limit isn't
+    /// stored in the token, so Wingbeat may otherwise accept tokens that Phoenix rejects as too old, or reject tokens
+    /// that Phoenix still accepts.
     #[must_use]
     pub fn with_max_age(self, max_age: impl Into<MaxAge>) -> Self {
         Self { max_age: Some(max_age.into()), ..self }
     }
 
-    /// Sets the current time. Default: that of the system's clock.
+    /// Sets the current time. Default: the system clock.
     #[must_use]
     pub const fn with_now(self, now: SystemTime) -> Self {
         Self { now: Some(now), ..self }
     }
 
-    /// Sets how much the clocks of the signing and the verifying server may differ. Default: zero. A token stays valid
-    /// for this much longer. Its time of signing may be this far in the future, or 60 s if that is more.
+    /// Sets how much clock skew to tolerate between the signing server and the verifying server.
+    ///
+    /// Default: zero. A token stays valid for this much longer. Its signing time can also be this far in the future, or
+    /// 60 s if that is longer.
     #[must_use]
     pub const fn with_leeway(self, leeway: Duration) -> Self {
         Self { leeway, ..self }
@@ -65,14 +71,14 @@ impl Default for VerifyOptions {
     }
 }
 
-/// The token is not valid. The errors have no details, so they can be sent to the client.
+/// The error returned when a token isn't valid. It contains no details, so it's safe to send to the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TokenError {
     /// There is no token.
     #[error("token is missing")]
     Missing,
-    /// The text is not a token, or the token has another secret or salt, was changed, or has data of another type.
+    /// The token is malformed, was tampered with, uses a different secret or salt, or contains data of another type.
     #[error("token is invalid")]
     Invalid,
     /// The token is older than its maximum age.
@@ -83,7 +89,7 @@ pub enum TokenError {
     NotYet,
 }
 
-/// The data of a token, and from when until when it is valid.
+/// A token's data, together with its signing time and expiry time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Dated<T> {
@@ -91,12 +97,14 @@ pub struct Dated<T> {
     pub data: T,
     /// When the token was signed or encrypted, in whole milliseconds.
     pub signed_at: SystemTime,
-    /// When the token expires, without leeway. `None`: never, or later than the system's clock can show.
+    /// When the token expires, ignoring leeway.
+    ///
+    /// This is `None` if the token never expires, or if the time is too far in the future for the system clock.
     pub expires_at: Option<SystemTime>,
 }
 
 impl Tokens {
-    /// Verifies a token for this salt, and returns its data. Accepts a token or an `Option` of one.
+    /// Verifies a token that was signed with this salt, and returns its data.
     ///
     /// ```
     /// # use wingbeat_token::{TokenError, Tokens};
@@ -108,8 +116,11 @@ impl Tokens {
     /// # Ok::<_, Box<dyn std::error::Error>>(())
     /// ```
     ///
+    /// You can pass either a token or an `Option` of one.
+    ///
     /// # Errors
-    /// [`TokenError`]. A token whose data is not a `T` is [`Invalid`](TokenError::Invalid).
+    /// Returns a [`TokenError`] if the token is missing or not valid. A token whose data isn't a `T` is
+    /// [`Invalid`](TokenError::Invalid).
     #[expect(single_use_lifetimes, reason = "an argument of `impl` type cannot leave it out")]
     pub fn verify<'t, T: DeserializeOwned>(
         &self,
@@ -119,10 +130,10 @@ impl Tokens {
         self.verify_with(salt, token, VerifyOptions::DEFAULT)
     }
 
-    /// As [`verify`](Self::verify), with another maximum age, time or leeway.
+    /// Like [`verify`](Self::verify), but lets you set the maximum age, current time and leeway.
     ///
     /// # Errors
-    /// As [`verify`](Self::verify).
+    /// Returns the same errors as [`verify`](Self::verify).
     #[expect(single_use_lifetimes, reason = "an argument of `impl` type cannot leave it out")]
     pub fn verify_with<'t, T: DeserializeOwned>(
         &self,
@@ -133,10 +144,10 @@ impl Tokens {
         verify_age(self.verify_payload(salt, token.into())?, options)?.into_data()
     }
 
-    /// As [`verify_with`](Self::verify_with), but also returns from when until when the token is valid.
+    /// Like [`verify_with`](Self::verify_with), but also returns the token's signing time and expiry time.
     ///
     /// # Errors
-    /// As [`verify`](Self::verify).
+    /// Returns the same errors as [`verify`](Self::verify).
     #[expect(single_use_lifetimes, reason = "an argument of `impl` type cannot leave it out")]
     pub fn verify_dated<'t, T: DeserializeOwned>(
         &self,

@@ -3,18 +3,18 @@
 use crate::pubsub::AdapterError;
 use crate::{Endpoint, Error};
 
-/// Gives `endpoint` the adapter for the broker at `url`. Without a URL, the endpoint stays a single node.
+/// Configures `endpoint` to use the broker at `url`. Without a URL, the endpoint runs as a single node.
 ///
-/// | scheme | needs the feature |
+/// | URL scheme | required feature |
 /// |---|---|
 /// | `nats`, `tls` | `nats` |
 /// | `redis`, `rediss` | `redis` |
 /// | `postgres`, `postgresql` | `postgres` |
 ///
-/// The adapter has its default options. To set one, such as the name of the cluster, use [`Endpoint::with_adapter`].
+/// The adapter uses its default options. To change an option, such as the cluster name, use [`Endpoint::with_adapter`].
 ///
 /// # Errors
-/// The URL has another scheme, or the feature for its scheme is not enabled.
+/// Returns an error if the URL has an unknown scheme, or if the feature for its scheme isn't enabled.
 pub fn with_broker<A: Send + Sync + 'static>(endpoint: Endpoint<A>, url: Option<&str>) -> Result<Endpoint<A>, Error> {
     let Some(url) = url else { return Ok(endpoint) };
     // The error quotes the scheme, so no other text may pass as one: it could contain a password.

@@ -53,7 +53,10 @@ pub use wingbeat_transport as transport;
 pub use wingbeat_transport::{CloseCode, Drain};
 pub use wingbeat_websocket as websocket;
 
-/// The items that most channel servers need.
+/// The traits and types that most channel servers need. Import them with `use wingbeat::prelude::*`.
+///
+/// Implement [`Socket`] to decide who can connect, and [`Channel`] to handle a client's messages in a topic. Then serve
+/// both with an [`Endpoint`].
 pub mod prelude {
     pub use serde_json::json;
     pub use wingbeat_channels::{

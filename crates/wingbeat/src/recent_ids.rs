@@ -12,11 +12,7 @@ const MAX_IDS_PER_USER: usize = 128;
 /// The capacity of each of the two tables of users.
 const MAX_USERS: usize = 10_000;
 
-/// The IDs of each user's latest messages.
-///
-/// A client that gets no reply cannot know whether its message has arrived, so it sends the message again with the same
-/// random ID, as the browser client's `SendQueue` does. Keep one `RecentIds` in the
-/// [application's state](crate::Endpoint::with_state), and handle such messages with [`once`](Self::once).
+/// Detects retried messages by remembering the IDs of each user's latest messages.
 ///
 /// ```
 /// use wingbeat::RecentIds;
@@ -31,9 +27,15 @@ const MAX_USERS: usize = 10_000;
 /// # }
 /// ```
 ///
-/// It remembers the last 128 IDs of at least the 10,000 most recently active users, in less than 25 MiB. A restarted
-/// server and other nodes do not know these IDs. So put the ID into the broadcast, and let clients show each ID of a
-/// user only once. If you store messages in a database, use a unique index on the user and the ID instead.
+/// A client that receives no reply can't tell whether its message arrived, so it sends the message again with the same
+/// random ID, as the browser client's `SendQueue` does. Keep one `RecentIds` in your [application's
+/// state](crate::Endpoint::with_state), and handle such messages with [`once`](Self::once).
+///
+/// # Limits
+/// This type remembers the last 128 IDs for each of at least the 10,000 most recently active users, in less than 25
+/// MiB. The IDs don't survive a restart and aren't shared between nodes, so include the ID in the broadcast and have
+/// clients skip duplicates from the same user. If you store messages in a database, use a unique index on the user and
+/// the ID instead.
 #[derive(Default)]
 pub struct RecentIds {
     /// Only hashes are stored. The hasher has a random key, so a client cannot choose colliding names or IDs.
@@ -41,7 +43,7 @@ pub struct RecentIds {
     users: Mutex<ActiveUsers>,
 }
 
-/// Why [`RecentIds::once`] has failed. The message does not count as seen.
+/// The error returned by [`RecentIds::once`]. The message's ID isn't remembered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OnceError<E> {
@@ -50,7 +52,7 @@ pub enum OnceError<E> {
         /// The length of the ID.
         bytes: usize,
     },
-    /// The closure has returned this error.
+    /// The closure returned this error.
     Failed(E),
 }
 
@@ -77,7 +79,7 @@ impl RecentIds {
     /// its result. `send` must therefore neither block nor call `once`.
     ///
     /// # Errors
-    /// `id` does not have 1 to 64 bytes, or `send` has failed. A retry then calls `send` again.
+    /// Returns an error if `id` is empty or longer than 64 bytes, or if `send` fails. A retry then calls `send` again.
     pub fn once<E>(&self, user: &str, id: &str, send: impl FnOnce() -> Result<(), E>) -> Result<(), OnceError<E>> {
         if !(1..=MAX_ID_BYTES).contains(&id.len()) {
             return Err(OnceError::InvalidId { bytes: id.len() });

@@ -147,7 +147,7 @@ impl<C: Channel> Context<C> {
         self.client.id.as_deref()
     }
 
-    /// The application's state.
+    /// Returns the application's state.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -481,7 +481,7 @@ impl<C: Channel> Context<C> {
         self.endpoint().pubsub().broadcast_confirmed(&self.topic, event, payload).await
     }
 
-    /// As [`broadcast`](Self::broadcast), but skips this client.
+    /// Like [`broadcast`](Self::broadcast), but skips this client.
     ///
     /// ```
     /// # use serde_json::json;
@@ -495,10 +495,10 @@ impl<C: Channel> Context<C> {
         self.finish_broadcast(event, self.try_broadcast_from(event, object_or_panic(payload)));
     }
 
-    /// As [`try_broadcast`](Self::try_broadcast), but skips this client.
+    /// Like [`try_broadcast`](Self::try_broadcast), but skips this client.
     ///
     /// # Errors
-    /// As [`try_broadcast`](Self::try_broadcast).
+    /// Returns the same errors as [`try_broadcast`](Self::try_broadcast).
     pub fn try_broadcast_from(&self, event: &str, payload: impl IntoPayload) -> Result<(), BroadcastError> {
         self.broadcast_except(Some(SubscriberId::channel(self.member(), self.author())), event, payload)
     }

@@ -33,14 +33,14 @@ impl<C: Channel> Context<C> {
         self.push(&event, payload);
     }
 
-    /// As [`broadcast`](Self::broadcast), but takes an enum variant. See [`push_event`](Self::push_event).
+    /// Like [`broadcast`](Self::broadcast), but takes an enum variant. See [`push_event`](Self::push_event).
     #[track_caller]
     pub fn broadcast_event(&self, event: impl Serialize) {
         let RawEvent { event, payload } = event_or_panic(event);
         self.broadcast(&event, payload);
     }
 
-    /// As [`broadcast_from`](Self::broadcast_from), but takes an enum variant. See [`push_event`](Self::push_event).
+    /// Like [`broadcast_from`](Self::broadcast_from), but takes an enum variant. See [`push_event`](Self::push_event).
     #[track_caller]
     pub fn broadcast_event_from(&self, event: impl Serialize) {
         let RawEvent { event, payload } = event_or_panic(event);

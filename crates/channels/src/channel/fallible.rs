@@ -75,26 +75,26 @@ use crate::token::TokenError;
     note = "a channel implements `Channel`, or `TryChannel` whose callbacks return a `Result`: it has a `Socket` type, an `In` type (a serde enum tagged `event`/`payload`, or `RawEvent`), `join` and `handle_in`"
 )]
 pub trait TryChannel: Sized + Send + 'static {
-    /// As [`Channel::Socket`].
+    /// See [`Channel::Socket`].
     type Socket: Socket;
 
-    /// As [`Channel::In`].
+    /// See [`Channel::In`].
     type In: FromEvent + Send;
 
     /// The error type that the callbacks return. Use [`Refusal`], `Box<dyn Error + Send + Sync>`, or a type of your own
     /// that converts into a [`Refusal`].
     type Error: Into<Refusal> + Send;
 
-    /// As [`Channel::INTERCEPT`].
+    /// See [`Channel::INTERCEPT`].
     const INTERCEPT: &'static [&'static str] = &[];
 
-    /// As [`Channel::ASKS_TO_RENEW`].
+    /// See [`Channel::ASKS_TO_RENEW`].
     const ASKS_TO_RENEW: bool = false;
 
-    /// As [`Channel::LOG_JOIN`].
+    /// See [`Channel::LOG_JOIN`].
     const LOG_JOIN: Option<Level> = Some(Level::INFO);
 
-    /// As [`Channel::LOG_HANDLE_IN`].
+    /// See [`Channel::LOG_HANDLE_IN`].
     const LOG_HANDLE_IN: Option<Level> = Some(Level::DEBUG);
 
     /// Like [`Channel::join`], but rejects the join with your own error type.
@@ -111,7 +111,7 @@ pub trait TryChannel: Sized + Send + 'static {
         cx: &mut Context<Self>,
     ) -> impl Future<Output = Result<Outcome, Self::Error>> + Send;
 
-    /// As [`Channel::handle_out`].
+    /// See [`Channel::handle_out`].
     fn handle_out(&mut self, broadcast: &Intercepted, cx: &mut Context<Self>) -> impl Future<Output = Delivery> + Send {
         let _ = (broadcast, cx);
         async { Delivery::Pass }
@@ -139,7 +139,7 @@ pub trait TryChannel: Sized + Send + 'static {
         async { Ok(Outcome::NoReply) }
     }
 
-    /// As [`Channel::reauth`].
+    /// See [`Channel::reauth`].
     fn reauth(&mut self, payload: Payload, cx: &mut Context<Self>) -> impl Future<Output = Result<(), Refusal>> + Send {
         let _ = (payload, cx);
         async { Err(Refusal::reason("reauth is not supported")) }
@@ -154,7 +154,7 @@ pub trait TryChannel: Sized + Send + 'static {
         async { Outcome::NoReply }
     }
 
-    /// As [`Channel::terminate`].
+    /// See [`Channel::terminate`].
     fn terminate(&mut self, reason: Reason, cx: &mut Context<Self>) -> impl Future<Output = ()> + Send {
         let _ = (reason, cx);
         async {}

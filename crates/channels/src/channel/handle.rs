@@ -104,10 +104,10 @@ impl ChannelHandle {
         self.call_within(CALL_TIMEOUT, question).await
     }
 
-    /// As [`call`](Self::call), but waits up to `limit` for the answer.
+    /// Like [`call`](Self::call), but waits up to `limit` for the answer.
     ///
     /// # Errors
-    /// As [`call`](Self::call).
+    /// Returns the same errors as [`call`](Self::call).
     pub async fn call_within<R, Q>(
         &self,
         limit: Duration,

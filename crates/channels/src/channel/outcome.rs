@@ -75,9 +75,9 @@ impl From<Refusal> for Reply {
 #[derive(Clone, Debug)]
 #[must_use]
 pub enum Outcome {
-    /// The client gets no reply.
+    /// The client receives no reply.
     NoReply,
-    /// The client gets a reply.
+    /// The client receives a reply.
     Reply(Reply),
     /// The channel closes. If there is a reply, the client receives it first.
     Stop(Reason, Option<Reply>),

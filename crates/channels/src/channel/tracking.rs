@@ -162,10 +162,10 @@ impl<C: Channel> Context<C> {
         self.find_tracked(&key)?.update_when(when, meta)
     }
 
-    /// As [`update`](Self::update), but computes the new meta from the old one.
+    /// Like [`update`](Self::update), but computes the new meta from the old one.
     ///
     /// # Errors
-    /// As [`update`](Self::update).
+    /// Returns the same errors as [`update`](Self::update).
     pub fn update_with<M: IntoPayload>(
         &mut self,
         key: impl Display,

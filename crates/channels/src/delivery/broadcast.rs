@@ -18,10 +18,7 @@ use super::removal::{Removal, RemovalCause};
 use crate::serializers::{SerializerId, Serializers, encode, encode_at};
 use crate::telemetry::Telemetry;
 
-/// A message to all members of a topic. Clones are cheap and share the message.
-///
-/// Tasks receive broadcasts from a [`Subscription`](crate::Subscription). A channel receives them in
-/// [`handle_info`](crate::Channel::handle_info), for the topics that it has [subscribed](crate::Context::subscribe) to.
+/// A message to all members of a topic.
 ///
 /// ```
 /// # use serde_json::json;
@@ -38,6 +35,10 @@ use crate::telemetry::Telemetry;
 /// # Ok(())
 /// # }
 /// ```
+///
+/// Tasks receive broadcasts from a [`Subscription`](crate::Subscription). A channel that has
+/// [subscribed](crate::Context::subscribe) to a topic receives them in [`handle_info`](crate::Channel::handle_info).
+/// Cloning is cheap, because clones share the message.
 #[derive(Clone)]
 pub struct Broadcast(Arc<BroadcastData>);
 
@@ -155,22 +156,23 @@ impl Broadcast {
         self.0.logout_in_log
     }
 
-    /// The topic that the broadcast was sent to.
+    /// Returns the topic that the broadcast was sent to.
     pub fn topic(&self) -> &Topic {
         &self.0.topic
     }
 
-    /// The event.
+    /// Returns the event.
     pub fn event(&self) -> &str {
         &self.0.event
     }
 
-    /// The payload: a JSON object, or bytes.
+    /// Returns the payload: a JSON object, or bytes.
     pub fn payload(&self) -> &Payload {
         &self.0.payload
     }
 
-    /// When the broadcast was sent; `None` if no [history](crate::Endpoint::with_history) has kept it.
+    /// Returns when the broadcast was sent, or `None` if it wasn't stored in a
+    /// [history](crate::Endpoint::with_history).
     pub fn sent_at(&self) -> Option<SystemTime> {
         self.0.stamp.map(|stamp| stamp.sent_at)
     }
@@ -265,7 +267,7 @@ impl fmt::Debug for Broadcast {
     }
 }
 
-/// The sender that a `broadcast_from` leaves out: a [`Subscription`](crate::Subscription) or a channel.
+/// Identifies the [`Subscription`](crate::Subscription) or channel that `broadcast_from` skips.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SubscriberId {
     pub(super) who: SubscriberKind,

@@ -21,11 +21,7 @@ use crate::payload::object_or_panic;
 use crate::reason::Reason;
 use crate::serializers::{SerializerId, encode};
 
-/// A broadcast in [`handle_out`](crate::Channel::handle_out), before the client gets it. It derefs to the
-/// [`Broadcast`].
-///
-/// All channels of one worker that intercept a broadcast share the same `Intercepted`, and the views that are made with
-/// [`once`](Self::once).
+/// A broadcast that [`handle_out`](crate::Channel::handle_out) can change or drop before it reaches the client.
 ///
 /// ```
 /// # use wingbeat_channels::*;
@@ -42,6 +38,9 @@ use crate::serializers::{SerializerId, encode};
 /// }
 /// # }
 /// ```
+///
+/// This type dereferences to [`Broadcast`]. All channels on one worker share the same `Intercepted`, including the
+/// views that [`once`](Self::once) has cached.
 pub struct Intercepted {
     broadcast: Broadcast,
     frames: PushFrames,
@@ -62,8 +61,7 @@ impl Intercepted {
         Self::new(Broadcast::new(Arc::default(), "t".into(), "e", payload, None))
     }
 
-    /// Returns the view for all clients with this `key`. Only the first channel of a worker calls `make`; the others
-    /// with an equal key share the result. So the view may depend only on the broadcast and the key.
+    /// Builds a payload once, and shares it with all channels that pass the same cache `key`.
     ///
     /// ```
     /// # use wingbeat_channels::{Delivery, Intercepted};
@@ -72,8 +70,11 @@ impl Intercepted {
     /// # }
     /// ```
     ///
+    /// On each worker, only the first channel to use a key calls `make`. The payload must therefore depend only on the
+    /// broadcast and the key.
+    ///
     /// # Panics
-    /// If `make` returns neither a JSON object nor bytes. A panic ends the channel.
+    /// Panics if `make` returns neither a JSON object nor bytes. The panic closes the channel.
     #[track_caller]
     pub fn once<K, P>(&self, key: K, make: impl FnOnce() -> P) -> View
     where
@@ -145,7 +146,9 @@ impl fmt::Debug for Intercepted {
     }
 }
 
-/// A payload that some clients get instead of that of the broadcast. Clones are cheap and share the frames.
+/// A payload that replaces a broadcast's payload for some clients.
+///
+/// Cloning is cheap, because clones share the encoded frames.
 #[derive(Clone)]
 pub struct View(Arc<ViewData>);
 
@@ -155,16 +158,16 @@ struct ViewData {
 }
 
 impl View {
-    /// A view for a single client. If several clients get the same view, [`Intercepted::once`] is cheaper.
+    /// Creates a view for a single client. If several clients receive the same view, [`Intercepted::once`] is cheaper.
     ///
     /// # Panics
-    /// If `payload` is neither a JSON object nor bytes. A panic ends the channel.
+    /// Panics if `payload` is neither a JSON object nor bytes. The panic closes the channel.
     #[track_caller]
     pub fn new(payload: impl IntoPayload) -> Self {
         Self(Arc::new(ViewData { payload: object_or_panic(payload), frames: PushFrames::default() }))
     }
 
-    /// The payload.
+    /// Returns the payload.
     pub fn payload(&self) -> &Payload {
         &self.0.payload
     }
@@ -176,7 +179,7 @@ impl fmt::Debug for View {
     }
 }
 
-/// What a client gets of a broadcast that its channel intercepts.
+/// What to send to a client when its channel intercepts a broadcast.
 ///
 /// ```
 /// # use serde_json::json;
@@ -193,13 +196,13 @@ impl fmt::Debug for View {
 #[derive(Clone, Debug)]
 #[must_use]
 pub enum Delivery {
-    /// The broadcast without changes.
+    /// Sends the broadcast unchanged.
     Pass,
-    /// The client gets nothing.
+    /// Sends nothing.
     Drop,
-    /// Another payload with the same event.
+    /// Sends the same event with a different payload.
     Change(View),
-    /// The client gets nothing, and the channel ends.
+    /// Sends nothing, and closes the channel.
     Stop(Reason),
 }
 

@@ -27,15 +27,20 @@ const MAX_BYTES: usize = 16 << 20;
 /// Data that the application attached to a subscription.
 pub(crate) type Metadata = Box<dyn Any + Send + Sync>;
 
-/// Receives the broadcasts of one topic outside of channels: in jobs, HTTP handlers or tests. Dropping it unsubscribes.
+/// Receives a topic's broadcasts outside a channel, such as in a background task, an HTTP handler or a test.
 ///
-/// Its queue holds 1,024 broadcasts, and 16 MiB in total. If the queue is full, the oldest are dropped, and
-/// [`recv`](Self::recv) returns their number.
+/// Create one with [`EndpointHandle::subscribe`](crate::EndpointHandle::subscribe), and drop it to unsubscribe.
 ///
-/// A subscription never ends, so a task gets the broadcasts of a drain, too. But if the body of an HTTP response waits
-/// for a subscription, Wingbeat's server ends that response once a drain has closed the connections. In another server,
-/// end it yourself at [`Workers::closed`](wingbeat_transport::workers::Workers::closed). Do the same if a task passes the
-/// broadcasts to the body through a queue, or the response holds up the drain.
+/// A subscription buffers up to 1,024 broadcasts or 16 MiB. When the buffer is full, it drops the oldest broadcasts,
+/// and [`recv`](Self::recv) reports how many were dropped.
+///
+/// # Streaming a subscription in an HTTP response
+/// A subscription never ends on its own, so it keeps receiving broadcasts during a drain. If a response body waits
+/// directly on a subscription, Wingbeat's server ends the response once the drain has closed the connections.
+///
+/// If you use another HTTP server, or if a task forwards the broadcasts to the body through a queue, end the response
+/// yourself when [`Workers::closed`](wingbeat_transport::workers::Workers::closed) returns. Otherwise, the response
+/// delays the drain.
 pub struct Subscription {
     subscribers: Arc<Subscribers>,
     topic: Topic,
@@ -45,7 +50,7 @@ pub struct Subscription {
     _hold: Option<Arc<OnceLock<Workers>>>,
 }
 
-/// This many broadcasts were dropped before the next one, because the subscription did not keep up.
+/// The error returned when a subscription has fallen behind. It holds the number of broadcasts that were dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0} broadcasts were lost: the subscription did not keep up")]
 pub struct Lagged(pub u64);
@@ -62,21 +67,24 @@ impl Subscription {
         self
     }
 
-    /// The topic of the subscription.
+    /// Returns the topic of the subscription.
     pub fn topic(&self) -> &Topic {
         &self.topic
     }
 
-    /// Waits for the next broadcast. Broadcasts of one sender arrive in order. Cancel-safe.
+    /// Waits for the next broadcast.
+    ///
+    /// Broadcasts from one sender arrive in order. This method is cancel-safe.
     ///
     /// # Errors
-    /// [`Lagged`] if some were dropped. The next call returns the oldest broadcast that is left.
+    /// Returns [`Lagged`] if broadcasts were dropped. The next call returns the oldest remaining broadcast.
     pub async fn recv(&mut self) -> Result<Broadcast, Lagged> {
         poll_fn(|cx| self.poll_recv(cx)).await
     }
 
-    /// Like [`recv`](Self::recv), for code that polls. Use `futures::stream::poll_fn` to make a stream, which never
-    /// ends.
+    /// Polls for the next broadcast. See [`recv`](Self::recv).
+    ///
+    /// To turn a subscription into an endless stream, call this from `futures::stream::poll_fn`.
     pub fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Result<Broadcast, Lagged>> {
         self.queue.with(|waiting| match waiting.pop() {
             Some(next) => Poll::Ready(next),
@@ -88,10 +96,10 @@ impl Subscription {
         })
     }
 
-    /// Returns the next broadcast if there is one now.
+    /// Returns the next broadcast if one is available, without waiting.
     ///
     /// # Errors
-    /// As [`recv`](Self::recv).
+    /// Returns the same errors as [`recv`](Self::recv).
     pub fn try_recv(&mut self) -> Result<Option<Broadcast>, Lagged> {
         self.queue.with(QueuedBroadcasts::pop).transpose()
     }

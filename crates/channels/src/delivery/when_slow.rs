@@ -14,8 +14,10 @@ use wingbeat_transport::hooks::{Shedding, WhenShed};
 
 use super::broadcast::Broadcast;
 
-/// The event that tells a client how many broadcasts of the topic were dropped for it since the last such event:
-/// `{"count": ..}`. Received and dropped broadcasts add up to all that were sent, unless the connection ends.
+/// The event that tells a slow client how many of a topic's broadcasts it has missed.
+///
+/// The payload is `{"count": ..}`, counted from the previous such event. Unless the connection closes, the received and
+/// dropped broadcasts add up to the number that were sent.
 pub const DROPPED: &str = "wingbeat_dropped";
 
 /// The number of broadcasts of a topic that may wait for one client, if the topic may drop some.
@@ -32,12 +34,7 @@ const PRESENCE: [&str; 3] = ["presence_state", "presence_diff", "presence_count"
 /// The prefix of events of the Phoenix protocol.
 const PROTOCOL: &str = "phx_";
 
-/// What happens to the broadcasts of a topic if a client reads too slowly, set by
-/// [`RouteOptions::with_when_slow`](crate::RouteOptions::with_when_slow).
-///
-/// Only whole broadcasts are dropped, before any of their bytes are written. Replies, pushes to one client, `phx_*`
-/// events, Pongs and the Close are never dropped, nor are `presence_state`, `presence_diff` and `presence_count`. All
-/// other messages arrive in order.
+/// What to do with a topic's broadcasts when a client reads too slowly.
 ///
 /// ```
 /// # use wingbeat_channels::*;
@@ -46,41 +43,52 @@ const PROTOCOL: &str = "phx_";
 /// routes.channel::<Quotes>("quotes:*").with_when_slow(WhenSlow::latest_by_field("symbol"));
 /// # }
 /// ```
+///
+/// Set this with [`RouteOptions::with_when_slow`](crate::RouteOptions::with_when_slow).
+///
+/// The server drops only whole broadcasts that it hasn't started writing, and the remaining messages arrive in order.
+/// It never drops replies, pushes to one client, `phx_*` events, Pong or Close frames, `presence_state`,
+/// `presence_diff` or `presence_count`.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub enum WhenSlow {
-    /// Closes the connection with 1013 if the client does not catch up with its output. The server queues a burst of up
-    /// to 16 MiB for it. The client reconnects and joins again, so it never misses messages without noticing. For
-    /// topics that must not have gaps.
+    /// Closes the connection with code 1013 if the client doesn't catch up.
+    ///
+    /// The server queues a burst of up to 16 MiB for the client first. The client then reconnects and rejoins, so it
+    /// never misses messages silently. Use this for topics that must not have gaps.
     #[default]
     Disconnect,
-    /// Drops the oldest queued broadcasts. For logs and feeds where the newest messages matter.
+    /// Drops the oldest queued broadcasts. Use this for logs and feeds, where the newest messages matter most.
     DropOldest,
-    /// Drops new broadcasts; queued ones are still delivered. For messages that build on the earlier ones.
+    /// Drops new broadcasts, but still delivers the queued ones. Use this if each message builds on earlier ones.
     DropNewest,
-    /// Keeps only the newest broadcast of each key. For positions, prices and other values of which only the latest
-    /// matters. A newer broadcast goes to the end of the queue, so a key that changes faster than the client reads is
-    /// delivered last.
+    /// Keeps only the newest broadcast for each key. Use this for values such as positions and prices.
+    ///
+    /// A newer broadcast moves to the end of the queue, so a key that changes faster than the client reads is delivered
+    /// last.
     LatestByKey(BroadcastKey),
 }
 
 impl WhenSlow {
-    /// Keeps only the newest broadcast of each event.
+    /// Keeps only the newest broadcast for each event.
     #[must_use]
     pub fn latest_by_event() -> Self {
         Self::LatestByKey(BroadcastKey(KeySource::Event))
     }
 
-    /// Keeps only the newest broadcast for each event and each value of `field`, a field at the top level of the
-    /// payload. For payloads without the field, the event alone is the key.
+    /// Keeps only the newest broadcast for each combination of event and `field` value.
+    ///
+    /// `field` names a top-level field of the payload. If a payload doesn't have that field, the event alone is the
+    /// key.
     #[must_use]
     pub fn latest_by_field(field: impl Into<Cow<'static, str>>) -> Self {
         Self::LatestByKey(BroadcastKey(KeySource::Field(field.into())))
     }
 
-    /// Keeps only the newest broadcast of each key. A broadcast with the key `None` replaces no other, and is dropped
-    /// only if the queue is full. `key` is called at most once per broadcast and worker, and only if a client is slow.
-    /// A panic counts as `None`.
+    /// Keeps only the newest broadcast for each key that the `key` function returns.
+    ///
+    /// If the function returns `None` or panics, the broadcast doesn't replace any other, and is dropped only if the
+    /// queue is full. The function runs only when a client is slow, and at most once per broadcast on each worker.
     #[must_use]
     pub fn latest_by(key: impl Fn(&Broadcast) -> Option<String> + Send + Sync + 'static) -> Self {
         Self::LatestByKey(BroadcastKey(KeySource::By(Arc::new(key))))
@@ -90,8 +98,9 @@ impl WhenSlow {
 /// Computes the key of a broadcast. A broadcast with the key `None` replaces no other.
 type KeyFn = Arc<dyn Fn(&Broadcast) -> Option<String> + Send + Sync>;
 
-/// The key of a broadcast. A newer broadcast replaces an older one with the same key. Choose it with
-/// [`WhenSlow::latest_by_event`], [`WhenSlow::latest_by_field`] or [`WhenSlow::latest_by`].
+/// Determines which queued broadcast a newer one replaces.
+///
+/// Choose the key with [`WhenSlow::latest_by_event`], [`WhenSlow::latest_by_field`] or [`WhenSlow::latest_by`].
 #[derive(Clone, Debug)]
 pub struct BroadcastKey(KeySource);
 

@@ -16,28 +16,31 @@ use super::ids::IdLimiter;
 use super::rate;
 use super::rate_limits::RateLimits;
 
-/// Which limit a client has exceeded.
+/// A limit that a client has exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Limit {
-    /// [`RateLimits::with_connects`].
+    /// The connection rate per address, set by [`RateLimits::with_connects`].
     Connects,
-    /// [`MountOptions::with_max_connections_per_id`](crate::MountOptions::with_max_connections_per_id).
+    /// The [number of connections per socket ID](crate::MountOptions::with_max_connections_per_id).
     ConnectionsPerId,
-    /// [`RateLimits::with_joins`].
+    /// The join rate per socket, set by [`RateLimits::with_joins`].
     Joins,
-    /// [`RateLimits::with_messages`].
+    /// The message rate per socket, set by [`RateLimits::with_messages`].
     Messages,
-    /// [`RouteOptions::with_rate_limit`](crate::RouteOptions::with_rate_limit).
+    /// The push rate per topic, set by [`RouteOptions::with_rate_limit`](crate::RouteOptions::with_rate_limit).
     Topic,
+    /// The push rate per event, set by
     /// [`RouteOptions::with_event_rate_limit`](crate::RouteOptions::with_event_rate_limit).
     Event,
+    /// The rate of rejected messages, set by [`RateLimits::with_refusals`]. Exceeding it closes the connection.
+    ///
     /// [`RateLimits::with_refusals`]: the connection is closed.
     Refusals,
 }
 
 impl Limit {
-    /// The name of this limit in log lines, such as `joins`.
+    /// Returns the name of this limit in log lines, such as `joins`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {

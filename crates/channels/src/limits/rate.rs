@@ -7,8 +7,7 @@ use std::str::FromStr;
 use tokio::time::Instant;
 use wingbeat_base::bucket::{Refill, nanos};
 
-/// How often something may happen. A rate has an average for each second or minute, and a burst: the number that is
-/// allowed at once after a pause.
+/// A rate limit, made up of an average rate and a burst size.
 ///
 /// ```
 /// use wingbeat_channels::Rate;
@@ -17,6 +16,8 @@ use wingbeat_base::bucket::{Refill, nanos};
 /// assert_eq!(rate, "20/s:100".parse().unwrap());
 /// assert_eq!(Rate::per_minute(30), "30/min".parse().unwrap());
 /// ```
+///
+/// The burst size is how many actions are allowed back to back after a quiet period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rate {
     count: u32,
@@ -25,13 +26,13 @@ pub struct Rate {
 }
 
 impl Rate {
-    /// `count` per second, with a burst of the same size. 0 counts as 1.
+    /// Allows `count` actions per second, with a burst of the same size. Zero is treated as 1.
     #[must_use]
     pub const fn per_second(count: u32) -> Self {
         Self::new(count, false)
     }
 
-    /// `count` per minute, with a burst of the same size. 0 counts as 1.
+    /// Allows `count` actions per minute, with a burst of the same size. Zero is treated as 1.
     #[must_use]
     pub const fn per_minute(count: u32) -> Self {
         Self::new(count, true)
@@ -42,7 +43,7 @@ impl Rate {
         Self { count, is_per_minute, burst: count }
     }
 
-    /// Sets the burst: the number that is allowed at once after a pause. 0 counts as 1.
+    /// Sets how many actions are allowed back to back after a quiet period. Zero is treated as 1.
     #[must_use]
     pub const fn with_burst(self, burst: u32) -> Self {
         Self { burst: if burst == 0 { 1 } else { burst }, ..self }
@@ -66,7 +67,7 @@ impl fmt::Display for Rate {
     }
 }
 
-/// The text is not a rate.
+/// The error returned when a string can't be parsed as a [`Rate`].
 #[derive(Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("expected a rate: a number above 0, /s or /min, and optionally a burst, such as 20/s, 20/s:100 or 30/min:60")]
 pub struct RateError;

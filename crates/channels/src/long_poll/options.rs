@@ -19,14 +19,18 @@ pub(super) fn transfer_time(bytes: u64) -> Option<Duration> {
     (seconds > 0).then(|| Duration::from_secs(seconds).min(MAX_TRANSFER_TIME))
 }
 
-/// The options for long polling. All other options are those of the mount's [`MountOptions`](crate::MountOptions).
+/// Options for long polling.
 ///
-/// A session exists only in the process that opened it. Behind a load balancer, all requests of a client must reach the
-/// same process (sticky sessions). Otherwise the client gets 410 and opens a new session with each request.
+/// All other settings come from the mount's [`MountOptions`](crate::MountOptions).
 ///
-/// A session counts as one connection, and so does each HTTP connection that carries its requests. So a client can open
-/// a session only if the connection limits allow two more. A limit that would close a WebSocket ends the session
-/// instead: the POST gets 408, and later requests get 410.
+/// # Sticky sessions
+/// A long-polling session exists only in the process that opened it, so a load balancer must send all of a client's
+/// requests to the same process. Otherwise, the client receives 410 and opens a new session with each request.
+///
+/// # Limits
+/// A session counts as one connection, and so does each HTTP connection that carries its requests. A client can
+/// therefore open a session only if the connection limits leave room for two more. Any limit that would close a
+/// WebSocket ends the session instead: the POST returns 408, and later requests return 410.
 #[derive(Clone, Debug)]
 pub struct LongPollOptions {
     pub(crate) path: String,
@@ -53,7 +57,7 @@ impl Default for LongPollOptions {
 }
 
 impl LongPollOptions {
-    /// The defaults.
+    /// Creates the default options.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -65,44 +69,51 @@ impl LongPollOptions {
         Self { path: path.into(), ..self }
     }
 
-    /// Sets how long a poll waits for messages, and how long a POST waits until its messages are accepted. Default: 10
-    /// s. After that, a poll returns the status 204. A POST returns 408, and its remaining messages are dropped. A POST
-    /// has to wait if too many messages for the client are queued; the client must poll them first.
+    /// Sets how long a poll waits for messages, and how long a POST waits for its messages to be accepted.
     ///
-    /// A session ends if the client sends no request for 1.5 times `window`. The client then has the same time again to
-    /// poll the session's last messages. After a large response, the server first waits as long as the response takes
-    /// at 2,000 bytes per second, but at most 5 min.
+    /// Default: 10 s. After that, a poll returns status 204. A POST returns 408, and its remaining messages are
+    /// dropped. A POST has to wait if too many messages are queued for the client, until the client polls for them.
     ///
-    /// Wingbeat's clients repeat a poll whose response was lost, by default after 20 s. So after each response, their
-    /// session lasts at least 2.5 times `window`, unless their next poll arrives.
+    /// # When a session ends
+    /// A session ends if the client sends no request for 1.5 times `window`. The client then has the same amount of
+    /// time again to poll for the session's last messages. After a large response, the server first allows time to
+    /// download it at 2,000 bytes per second, up to 5 minutes.
+    ///
+    /// Wingbeat's clients retry a poll whose response was lost, after 20 s by default. To allow for this, the server
+    /// keeps their session for at least 2.5 times `window` after each response, or until the next poll arrives.
     #[must_use]
     pub fn with_window(self, window: Duration) -> Self {
         Self { window, ..self }
     }
 
-    /// Sets the largest body of a POST, and how long the client may pause while it sends one. Default: 8,000,000 bytes
-    /// and 15 s. The whole body may take 5 min, or `body_timeout` if that is longer. A POST that exceeds one of these
-    /// limits returns 400.
+    /// Sets the maximum size of a POST body, and how long the client can pause while sending it.
+    ///
+    /// Default: 8,000,000 bytes and 15 s. The whole body must arrive within 5 minutes, or within `body_timeout` if that
+    /// is longer. A POST that exceeds any of these limits returns 400.
     #[must_use]
     pub fn with_body_limits(self, max_body_bytes: usize, body_timeout: Duration) -> Self {
         Self { max_body_bytes, body_timeout, ..self }
     }
 
-    /// Sets how many lines of a body the server reads. Default: 100, the most that `phoenix.js` sends. The server drops
-    /// further lines, and returns the status 408.
+    /// Sets the maximum number of lines in a POST body.
+    ///
+    /// Default: 100, which is the most that `phoenix.js` sends. Above the limit, the server drops the remaining lines
+    /// and returns status 408.
     #[must_use]
     pub fn with_max_lines(self, max_lines: usize) -> Self {
         Self { max_lines, ..self }
     }
 
-    /// Sets how long a session may last. Default: 14 days. After that, the client gets a new one.
+    /// Sets how long a session may last. Default: 14 days. After that, the client receives a new one.
     #[must_use]
     pub fn with_max_age(self, max_age: Duration) -> Self {
         Self { max_age, ..self }
     }
 
-    /// Sets which origins may poll from a browser. Default: the same as for WebSockets. A page of another origin may
-    /// send cookies only if the check for WebSockets [lists it by name](CheckOrigin::List).
+    /// Sets which origins can poll from a browser.
+    ///
+    /// Default: the same origins as for WebSockets. A page on another origin can send cookies only if the WebSocket
+    /// origin check [lists it by name](CheckOrigin::List).
     #[must_use]
     pub fn with_check_origin(self, check_origin: CheckOrigin) -> Self {
         Self { check_origin: Some(check_origin), ..self }

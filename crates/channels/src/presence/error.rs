@@ -5,7 +5,7 @@ use wingbeat_transport::hooks::{ServerMemory, note_limit};
 
 use crate::refusal::Refusal;
 
-/// A presence was not tracked, or not updated. Nothing has changed, and clients get no diff.
+/// The error returned when a presence can't be tracked or updated. The list is unchanged, and clients receive no diff.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum TrackError {
@@ -36,7 +36,7 @@ pub enum TrackError {
     MetaTooLong {
         /// The length of the meta in bytes.
         bytes: usize,
-        /// The greatest allowed length in bytes.
+        /// The limit, in bytes.
         max: usize,
     },
     /// The key is longer than [the limit](super::PresenceOptions::with_max_bytes).
@@ -44,25 +44,22 @@ pub enum TrackError {
     KeyTooLong {
         /// The length of the key in bytes.
         bytes: usize,
-        /// The greatest allowed length in bytes.
+        /// The limit, in bytes.
         max: usize,
     },
-    /// The channel tracks as many keys as
-    /// [`PresenceOptions::with_max_keys_per_channel`](super::PresenceOptions::with_max_keys_per_channel) allows.
+    /// The channel has reached its [limit on tracked keys](super::PresenceOptions::with_max_keys_per_channel).
     #[error("a channel may track {0} keys, and does already")]
     TooManyKeys(usize),
-    /// The topic has as many presences as
-    /// [`PresenceOptions::with_max_metas_per_topic`](super::PresenceOptions::with_max_metas_per_topic) allows.
+    /// The topic has reached its [limit on presences](super::PresenceOptions::with_max_metas_per_topic).
     #[error("a topic may have {0} presences, and this one has them already")]
     TooManyMetas(usize),
-    /// The key has as many presences in the topic as
-    /// [`PresenceOptions::with_max_metas_per_key`](super::PresenceOptions::with_max_metas_per_key) allows.
+    /// The key has reached its [limit on presences in this topic](super::PresenceOptions::with_max_metas_per_key).
     #[error("a key may have {0} presences in a topic, and this one has them already")]
     TooManyMetasOfKey(usize),
-    /// The server has no memory for another presence, or for a longer meta. Try again later.
+    /// The server doesn't have enough memory for another presence or a longer meta. Try again later.
     #[error("the server has no memory for the presence")]
     NoMemory,
-    /// A drain or shutdown has ended the workers, so no client would see the presence.
+    /// A drain or shutdown has stopped the workers, so no client would see the presence.
     #[error("the server is shutting down")]
     ShuttingDown,
 }

@@ -25,13 +25,14 @@ const REF_LEN: usize = 16;
 const REF: &str = r#"{"phx_ref":""#;
 const PREV: &str = r#","phx_ref_prev":""#;
 
-/// Identifies one meta on all nodes, as 16 opaque characters. A ref is never used twice, and an update gives the meta a
-/// new ref.
+/// An opaque 16-character ID that identifies one meta across all nodes.
+///
+/// Refs are never reused, and updating a meta gives it a new ref.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct PhxRef([u8; REF_LEN]);
 
 impl PhxRef {
-    /// The text that clients get.
+    /// Returns the ref as clients see it.
     pub fn as_str(&self) -> &str {
         std::str::from_utf8(&self.0).expect("base64url is ASCII")
     }
@@ -99,10 +100,10 @@ impl Refs {
     }
 }
 
-/// One presence of a key: the tracked object with its `phx_ref` and, after an update, the `phx_ref_prev` that it
-/// replaces. Cloning is cheap.
+/// The JSON object that describes one presence, such as one of a user's tabs.
 ///
-/// It is stored as the JSON that clients get, so that a list is built by copying.
+/// It contains the object you tracked, its `phx_ref` and, after an update, the previous ref as `phx_ref_prev`. It's
+/// cheap to clone, and is stored as JSON text so that the server can build lists by copying.
 #[derive(Clone)]
 pub struct Meta(Arc<RawValue>);
 
@@ -144,17 +145,17 @@ impl Meta {
         Self::new(self.phx_ref(), prev, &self.object())
     }
 
-    /// The `phx_ref` of this meta.
+    /// Returns the `phx_ref` of this meta.
     pub fn phx_ref(&self) -> PhxRef {
         PhxRef::read(&self.as_json()[REF.len()..REF.len() + REF_LEN]).expect("a meta begins with its ref")
     }
 
-    /// The `phx_ref` of the meta that this meta replaces; `None` if this meta is not the result of an update.
+    /// Returns the `phx_ref` of the meta that this one replaced, or `None` if it isn't the result of an update.
     pub fn phx_ref_prev(&self) -> Option<PhxRef> {
         PhxRef::read(self.after_ref().strip_prefix(PREV)?.get(..REF_LEN)?)
     }
 
-    /// The complete JSON object, with the refs.
+    /// Returns the complete JSON object, including the refs.
     pub fn as_json(&self) -> &str {
         self.0.get()
     }
@@ -162,7 +163,7 @@ impl Meta {
     /// Deserializes the JSON object as a `T`, which may borrow from it.
     ///
     /// # Errors
-    /// The object cannot be deserialized as a `T`.
+    /// Returns an error if the object cannot be deserialized as a `T`.
     pub fn parse<'a, T: Deserialize<'a>>(&'a self) -> Result<T, PayloadError> {
         from_json(self.as_json()).map_err(PayloadError::Json)
     }

@@ -1,9 +1,4 @@
-//! Presence: who is in a topic, on all nodes.
-//!
-//! A channel [tracks](crate::Context::join_presence) a key, usually a user's id, with a meta: an object with more data.
-//! Its client gets a list of all presences, and a diff whenever a presence joins, leaves or is updated. The `Presence`
-//! class of npm `phoenix` and of the browser client applies both. When a channel ends, its presences end. An idle
-//! presence takes about 280 bytes.
+//! Live lists of who is in each topic, across all nodes.
 //!
 //! ```
 //! # use wingbeat_channels::*;
@@ -28,12 +23,19 @@
 //! }
 //! ```
 //!
-//! Presence works in all topics without any setup. To change options, or to add data to lists, set a [`Presence`] for a
-//! pattern of topics with [`Endpoint::with_presence`](crate::Endpoint::with_presence).
+//! A channel [tracks](crate::Context::join_presence) a *key*, usually a user ID, together with a *meta*, which is a
+//! JSON object. Its client receives the full list, followed by a *diff* whenever a presence is added, removed or
+//! updated. The `Presence` class in the browser client and in the `phoenix` npm package applies these messages for you.
+//! A channel's presences are removed when the channel closes.
 //!
-//! Topics are divided into shards. Each has a lock, which is held only while presences are changed or read, never
-//! across an `await`. If an [`Adapter`](crate::Adapter) connects nodes, each shard exchanges changes with the same
-//! shard of the other nodes ([`ReplicationOptions`]), and every node sends diffs to its own clients.
+//! Presence works in every topic without any setup. To change its options or add data to the lists, register a
+//! [`Presence`] for a topic pattern with [`Endpoint::with_presence`](crate::Endpoint::with_presence).
+//!
+//! # How it works
+//! An idle presence takes about 280 bytes. Topics are divided into shards. Each shard has a lock, which is held only
+//! while presences are read or changed, and never across an `await`. If an [`Adapter`](crate::Adapter) connects several
+//! nodes, each shard exchanges changes with its counterparts on the other nodes (see [`ReplicationOptions`]), and each
+//! node sends diffs to its own clients.
 
 mod agenda;
 mod clock;
@@ -73,14 +75,14 @@ pub(crate) use state::PresenceSet;
 pub use tracked::Tracked;
 use wingbeat_phoenix::Topic;
 
-/// The event with all presences of a topic, for a client that has joined.
+/// The event that carries a topic's full presence list to a client that has just joined.
 pub const PRESENCE_STATE: &str = "presence_state";
-/// The event with changed presences, for all clients in a topic.
+/// The event that carries changes in the presence list to all of a topic's clients.
 pub const PRESENCE_DIFF: &str = "presence_diff";
-/// The event with the number of presences, if they are [only counted](PresenceOptions::count_only).
+/// The event that carries the number of presences in [count-only mode](PresenceOptions::count_only).
 pub const PRESENCE_COUNT: &str = "presence_count";
 
-/// How presence works in the topics of a pattern ([`Endpoint::with_presence`](crate::Endpoint::with_presence)).
+/// Customizes presence for the topics that match a pattern.
 ///
 /// ```
 /// use wingbeat_channels::Topic;
@@ -99,35 +101,34 @@ pub const PRESENCE_COUNT: &str = "presence_count";
 ///     }
 /// }
 /// ```
+///
+/// Register your implementation with [`Endpoint::with_presence`](crate::Endpoint::with_presence).
 pub trait Presence: Send + Sync + 'static {
-    /// The mode and the limits. This is called only once. Default: [`PresenceOptions::default`].
+    /// Returns the presence options for these topics. The server calls this once. Default:
+    /// [`PresenceOptions::default`].
     fn options(&self) -> PresenceOptions {
         PresenceOptions::default()
     }
 
-    /// [Adds](Presences::add) data to lists and diffs, for example the names of users. Default: adds nothing.
+    /// [Adds](Presences::add) data, such as user names, to lists and diffs before clients receive them.
     ///
-    /// The server calls `fetch` once for a list, and once each for the joins and the leaves of a diff, so look up all
-    /// keys in one query. While `fetch` waits, the server collects the topic's changes for the next diff, so diffs keep
-    /// their order. Clients that join at the same time may share one list. A node makes no diffs for a topic in which
-    /// it has no member, subscription, dispatcher or tracker.
+    /// By default, this adds nothing. The server calls `fetch` once per list and twice per diff (for its joins and for
+    /// its leaves), so look up all keys in one query.
     ///
-    /// Calls beyond [`PresenceOptions::with_max_fetches`] wait. If a call waits or runs longer than
-    /// [`PresenceOptions::callback_timeout`], or panics, the list or the diff has the metas without added data.
+    /// The number of concurrent calls is limited by [`PresenceOptions::with_max_fetches`], and further calls are
+    /// queued. If a call panics, or is queued or runs for longer than [`PresenceOptions::callback_timeout`], clients
+    /// receive the metas without the added data.
+    ///
+    /// While `fetch` is running, the server collects the topic's changes for the next diff, so diffs stay in order.
+    /// Clients that join at the same time may share one list. A node doesn't build diffs for a topic in which it has no
+    /// members, subscriptions, dispatchers or trackers.
     fn fetch(&self, topic: &Topic, presences: &mut Presences) -> impl Future<Output = ()> + Send {
         let _ = (topic, presences);
         async {}
     }
 }
 
-/// Receives presence diffs on the server. Register it for a pattern of topics with
-/// [`Endpoint::with_tracker`](crate::Endpoint::with_tracker). A tracker gets the diffs in order, after they were sent
-/// to the clients. Its fields hold the state that a Phoenix tracker creates in `init`.
-///
-/// A tracker can run a feed, such as prices, only while somebody listens. Let the channel track each member, with
-/// [`PresenceOptions::server_only`] if clients should not see the list. Start a task when a topic gets its first
-/// presence, and abort it when the list is empty. Every node runs its own tracker, so let the task send with
-/// `local_broadcast`.
+/// Receives presence diffs on the server.
 ///
 /// ```
 /// use wingbeat_channels::presence::{PresenceDiff, Presences, Tracker};
@@ -142,15 +143,26 @@ pub trait Presence: Send + Sync + 'static {
 ///     }
 /// }
 /// ```
+///
+/// Register a tracker for a topic pattern with [`Endpoint::with_tracker`](crate::Endpoint::with_tracker). It receives
+/// diffs in order, after they've been sent to clients. Its fields hold the state that a Phoenix tracker would create in
+/// `init`.
+///
+/// # Run a feed only while someone is listening
+/// Have the channel track each member, using [`PresenceOptions::server_only`] if clients shouldn't see the list. In the
+/// tracker, start a task when a topic gets its first presence, and abort the task when the list is empty. Every node
+/// runs its own tracker, so the task should send with `local_broadcast`.
 pub trait Tracker: Send + 'static {
-    /// Handles a diff. `presences` has all current presences of the topic.
+    /// Handles a change to a topic's presence list. `presences` is the updated list.
     ///
-    /// Only one call runs at a time, even for different topics. `diff` is the difference between `presences` and the
-    /// list of the topic's previous call. So the tracker gets a leave only after its join, and does not see a presence
-    /// that both joined and left between two calls. As for clients, `diff` lacks what [`Presence::fetch`] has removed.
+    /// `diff` is the difference between `presences` and the list in the previous call for this topic. A presence is
+    /// therefore always reported as a join before it's reported as a leave, and one that comes and goes between two
+    /// calls isn't reported at all. Like the diffs that clients receive, `diff` omits anything that [`Presence::fetch`]
+    /// has removed.
     ///
-    /// Neither clients nor other trackers wait for a call. A call that takes longer than
-    /// [`PresenceOptions::callback_timeout`] is dropped at its `await`. A drain waits for the last diffs.
+    /// Only one call runs at a time, even for different topics. A slow call doesn't delay clients or other trackers. If
+    /// it takes longer than [`PresenceOptions::callback_timeout`], the server cancels it at its `await`. A drain waits
+    /// until the last diffs have been handled.
     fn handle_diff(&mut self, diff: &PresenceDiff, presences: &Presences) -> impl Future<Output = ()> + Send;
 }
 

@@ -34,7 +34,7 @@ pub(crate) enum PresenceMode {
     ServerOnly,
 }
 
-/// The mode and the limits of presence in a topic. This is itself a [`Presence`], which adds no data.
+/// Options and limits for a topic's presence list.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -43,6 +43,8 @@ pub(crate) enum PresenceMode {
 /// let options = PresenceOptions::new().with_linger(Duration::from_secs(5));
 /// let endpoint = Endpoint::new(Config::new()).with_presence("chat:*", options);
 /// ```
+///
+/// This type implements [`Presence`] without adding any data, so you can use it wherever a `Presence` is expected.
 #[derive(Clone)]
 pub struct PresenceOptions {
     pub(crate) mode: PresenceMode,
@@ -53,9 +55,10 @@ pub struct PresenceOptions {
     pub(crate) max_keys_per_channel: usize,
     pub(crate) max_metas_per_topic: usize,
     pub(crate) max_metas_per_key: usize,
-    /// How long [`Presence::fetch`] and [`Tracker::handle_diff`](super::Tracker::handle_diff) may take. Default: 5 s. A
-    /// call that takes longer is cancelled at its `await`, and clients get the metas without the data of `fetch`.
-    /// Before a call of `fetch` begins, it may wait up to the same time for other calls to end.
+    /// The time limit for [`Presence::fetch`] and [`Tracker::handle_diff`](super::Tracker::handle_diff).
+    ///
+    /// Default: 5 s. After that, the server cancels the call at its `await`, and clients receive the metas without the
+    /// data from `fetch`. A `fetch` call can also be queued behind other calls for this long before it starts.
     pub callback_timeout: Duration,
     pub(crate) max_fetches: usize,
     pub(crate) dispatcher: Option<Dispatcher>,
@@ -83,86 +86,106 @@ impl Default for PresenceOptions {
 }
 
 impl PresenceOptions {
-    /// The default options. Clients get all presences in `presence_state`, then the changes in `presence_diff`.
+    /// Creates the default options, which send clients the full list (`presence_state`) and then diffs
+    /// (`presence_diff`).
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Clients get only the number of presences: `presence_count` with `{"keys": n, "metas": m}`, whenever it changes.
-    /// Use this for topics with too many members for a list.
+    /// Creates options that send clients only the number of presences.
+    ///
+    /// Clients receive a `presence_count` event with `{"keys": n, "metas": m}` whenever the count changes. Use this for
+    /// topics that have too many members for a full list.
     #[must_use]
     pub fn count_only() -> Self {
         Self { mode: PresenceMode::CountOnly, ..Self::default() }
     }
 
-    /// Clients get nothing. [`Tracker`]s get diffs, and the server can list and count presences.
+    /// Creates options that send clients nothing.
+    ///
+    /// [`Tracker`]s still receive diffs, and the server can still list and count presences.
     #[must_use]
     pub fn server_only() -> Self {
         Self { mode: PresenceMode::ServerOnly, ..Self::default() }
     }
 
-    /// Sets the shortest time between two diffs of a topic. Default: 50 ms. Changes in between are sent together, and
-    /// the first change after a pause is sent immediately. With zero, each change is sent separately, as in Phoenix.
+    /// Sets the minimum interval between two diffs for a topic.
+    ///
+    /// Default: 50 ms. Changes within the interval are batched, but the first change after a quiet period is sent
+    /// immediately. If the interval is zero, each change is sent separately, as in Phoenix.
     #[must_use]
     pub fn with_window(self, window: Duration) -> Self {
         Self { window, ..self }
     }
 
-    /// Sets how long a presence stays listed after its connection is lost, or after the token of its stream of
-    /// server-sent events expires. Default: zero, so a presence ends with its connection.
+    /// Sets how long a presence stays in the list after its connection closes.
     ///
-    /// If the key is tracked again in this time, clients get neither a leave nor a join. This assumes that a key stands
-    /// for one user: a new presence takes over a lingering one with the same key. If the user reconnects to another
-    /// node, clients get a join for the new presence and a leave for the old one, and the key stays in the list.
+    /// Default: zero, so a presence is removed as soon as its connection closes.
     ///
-    /// When a node shuts down, the other nodes keep each of its presences for this time, unless the key has another
-    /// presence in the topic, even a lingering one. The shutdown does not wait for this time, so the trackers of the
-    /// stopping node see its presences leave.
+    /// If the same key is tracked again within this time, clients see neither a leave nor a join. The new presence
+    /// takes over the lingering one, so each key must belong to a single user.
+    ///
+    /// Presences don't linger when the client leaves the topic, is logged out, or has a token that expires. Server-sent
+    /// events are an exception: those clients have to reconnect every time they get a new token, so their presences do
+    /// linger after a token expires.
+    ///
+    /// # With several nodes
+    /// If the user reconnects to a different node, clients receive a join for the new presence and a leave for the old
+    /// one, and the key stays in the list. Clients may see both metas for up to 3 s.
+    ///
+    /// When a node shuts down, the other nodes keep each of its presences for the linger time, unless the key has
+    /// another presence in the topic (even a lingering one). The stopping node doesn't wait for this, so its own
+    /// trackers see the presences leave.
     #[must_use]
     pub fn with_linger(self, linger: Duration) -> Self {
         Self { linger, ..self }
     }
 
-    /// Sets the longest meta, in bytes of JSON, and the longest key, in bytes. Default: 4 KiB and 255 bytes. Tracking a
-    /// longer one fails.
+    /// Sets the maximum size of a meta (as JSON) and of a key, in bytes.
     ///
-    /// Other nodes do not see a meta larger than
-    /// [`Adapter::max_envelope_bytes`](crate::pubsub::Adapter::max_envelope_bytes); the server logs an error.
+    /// Default: 4 KiB and 255 bytes. Above these limits, tracking fails.
+    ///
+    /// A meta that is larger than [`Adapter::max_envelope_bytes`](crate::pubsub::Adapter::max_envelope_bytes) isn't
+    /// sent to other nodes, and the server logs an error.
     #[must_use]
     pub fn with_max_bytes(self, max_meta_bytes: usize, max_key_bytes: usize) -> Self {
         Self { max_meta_bytes, max_key_bytes, ..self }
     }
 
-    /// Sets how many keys one channel may track. Default: 16. Tracking another key fails.
+    /// Sets how many keys one channel can track. Default: 16. Above the limit, tracking fails.
     #[must_use]
     pub fn with_max_keys_per_channel(self, max_keys_per_channel: usize) -> Self {
         Self { max_keys_per_channel, ..self }
     }
 
-    /// Sets how many presences a topic may have, on all nodes together. Default: 100,000. At the limit, this node
-    /// rejects further presences in the topic.
+    /// Sets how many presences a topic can have across all nodes.
+    ///
+    /// Default: 100,000. At the limit, this node rejects new presences in the topic.
     #[must_use]
     pub fn with_max_metas_per_topic(self, max_metas_per_topic: usize) -> Self {
         Self { max_metas_per_topic, ..self }
     }
 
-    /// Sets how many presences a key may have in a topic, on all nodes together, such as a user's devices and tabs.
-    /// Default: 1,000. At the limit, this node rejects further presences of the key, because every client that joins
-    /// gets all of them.
+    /// Sets how many presences, such as tabs and devices, one key can have in a topic across all nodes.
+    ///
+    /// Default: 1,000. At the limit, this node rejects new presences for the key, because every client that joins has
+    /// to receive all of them.
     #[must_use]
     pub fn with_max_metas_per_key(self, max_metas_per_key: usize) -> Self {
         Self { max_metas_per_key, ..self }
     }
 
-    /// Sets [`callback_timeout`](Self::callback_timeout).
+    /// Sets the [time limit](Self::callback_timeout) for `fetch` and `handle_diff`. Default: 5 s.
     #[must_use]
     pub fn with_callback_timeout(self, callback_timeout: Duration) -> Self {
         Self { callback_timeout, ..self }
     }
 
-    /// Sets how many calls of [`Presence::fetch`] may run at a time for lists, and how many for diffs, in all topics of
-    /// the pattern together. Default: 64. Further calls wait for up to [`callback_timeout`](Self::callback_timeout).
+    /// Sets how many [`Presence::fetch`] calls can run concurrently, across all topics that match the pattern.
+    ///
+    /// Default: 64. The limit applies separately to lists and to diffs. Above the limit, calls are queued for up to
+    /// [`callback_timeout`](Self::callback_timeout).
     #[must_use]
     pub fn with_max_fetches(self, max_fetches: usize) -> Self {
         Self { max_fetches, ..self }
@@ -177,9 +200,10 @@ impl PresenceOptions {
         self
     }
 
-    /// Passes diffs to `dispatch` instead of sending them to the members of their topics, for example to translate them
-    /// for other clients or to send them somewhere else. `dispatch` must not block. If it panics, the server logs an
-    /// error, and the diff is lost.
+    /// Passes diffs to `dispatch` instead of sending them to the topic's members.
+    ///
+    /// Use this to translate diffs for other kinds of clients, or to send them elsewhere. `dispatch` must not block. If
+    /// it panics, the server logs an error, and the diff is lost.
     #[must_use]
     pub fn with_dispatcher(self, dispatch: impl Fn(&PresenceDiff) + Send + Sync + 'static) -> Self {
         Self { dispatcher: Some(Arc::new(dispatch)), ..self }

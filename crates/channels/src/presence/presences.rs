@@ -18,8 +18,10 @@ use crate::delivery::SharedPush;
 /// The name of the JSON field that holds the metas of a key in a list.
 const METAS: &str = "metas";
 
-/// The presences of a topic: the keys in no particular order, and the metas of each, the oldest first. Cloning is
-/// cheap.
+/// A topic's presence list.
+///
+/// The keys are in no particular order, and each key's metas are ordered from oldest to newest. The list is cheap to
+/// clone.
 ///
 /// It serializes to the payload of `presence_state`: `{"alice": {"metas": [{"phx_ref": ..}, ..]}, ..}`.
 #[derive(Clone, Default)]
@@ -40,7 +42,7 @@ impl Clone for SharedList {
     }
 }
 
-/// One key with its presences.
+/// An entry in a presence list, which consists of a key and its metas.
 #[derive(Clone)]
 pub struct Listed {
     key: PresenceKey,
@@ -57,37 +59,39 @@ enum Metas {
 }
 
 impl Presences {
-    /// How many keys there are.
+    /// Returns the number of keys.
     pub fn len(&self) -> usize {
         self.0.listed.len()
     }
 
-    /// Whether there are no presences.
+    /// Returns whether there are no presences.
     pub fn is_empty(&self) -> bool {
         self.0.listed.is_empty()
     }
 
-    /// Each key with its metas.
+    /// Returns an iterator over the keys and their metas.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = &Listed> {
         self.0.listed.iter()
     }
 
-    /// The keys.
+    /// Returns the keys.
     pub fn keys(&self) -> impl ExactSizeIterator<Item = &str> {
         self.iter().map(Listed::key)
     }
 
-    /// Finds `key`. This is a linear search.
+    /// Returns the entry for `key`. This is a linear search.
     pub fn find(&self, key: &str) -> Option<&Listed> {
         self.iter().find(|listed| *listed.key == *key)
     }
 
-    /// Adds a JSON field `name` next to the `metas` of each key for which `value` returns `Some`. It replaces a field
-    /// with the same name. Call this in [`Presence::fetch`](super::Presence::fetch).
+    /// Adds a JSON field called `name` alongside `metas`, in each entry for which `value` returns `Some`.
+    ///
+    /// Call this in [`Presence::fetch`](super::Presence::fetch). The field replaces any existing field with the same
+    /// name.
     ///
     /// # Panics
-    /// If `name` is `metas`, or a value cannot be serialized. If this happens in `fetch`, clients get none of the data
-    /// that it has added.
+    /// Panics if `name` is `metas`, or if a value can't be serialized. If this happens in `fetch`, clients receive none
+    /// of the data that `fetch` added.
     #[track_caller]
     pub fn add<T: Serialize>(&mut self, name: &str, mut value: impl FnMut(&Listed) -> Option<T>) {
         assert_ne!(name, METAS, "the metas of a presence are what was tracked");
@@ -198,12 +202,12 @@ impl Listed {
         }
     }
 
-    /// The key, usually a user's id. Always text.
+    /// Returns the key, which is usually a user ID. Keys are always strings.
     pub fn key(&self) -> &str {
         &self.key
     }
 
-    /// The metas of the key, the oldest first. There is at least one.
+    /// Returns the key's metas, oldest first. There is always at least one.
     pub fn metas(&self) -> &[Meta] {
         match &self.metas {
             Metas::One(meta) => std::slice::from_ref(meta),
@@ -211,7 +215,7 @@ impl Listed {
         }
     }
 
-    /// The data that `fetch` has added as `name`.
+    /// Returns the data that `fetch` has added as `name`.
     pub fn added(&self, name: &str) -> Option<&Value> {
         self.added.as_ref()?.get(name)
     }
@@ -236,8 +240,10 @@ impl fmt::Debug for Listed {
     }
 }
 
-/// The changes of a topic's presences: those in [`joins`](Self::joins) have joined, and those in
-/// [`leaves`](Self::leaves) have left. An update is in both.
+/// A change to a topic's presence list.
+///
+/// [`joins`](Self::joins) holds the presences that were added, and [`leaves`](Self::leaves) holds those that were
+/// removed. An update appears in both.
 ///
 /// It serializes to the payload of `presence_diff`: `{"joins": {..}, "leaves": {..}}`.
 #[derive(Clone, Debug)]
@@ -248,7 +254,7 @@ pub struct PresenceDiff {
 }
 
 impl PresenceDiff {
-    /// The topic.
+    /// Returns the topic.
     pub fn topic(&self) -> &Topic {
         &self.topic
     }
@@ -257,12 +263,12 @@ impl PresenceDiff {
         self.joins.is_empty() && self.leaves.is_empty()
     }
 
-    /// The keys with new metas, and only these metas.
+    /// Returns the metas that were added, grouped by key.
     pub fn joins(&self) -> &Presences {
         &self.joins
     }
 
-    /// The keys with removed metas, and only these metas. A key may still have other metas in the topic.
+    /// Returns the metas that were removed, grouped by key. A key may still have other metas in the topic.
     pub fn leaves(&self) -> &Presences {
         &self.leaves
     }

@@ -11,8 +11,10 @@ use super::error::TrackError;
 use super::meta::{Meta, PhxRef};
 use super::service::{PresenceService, PublishWhen};
 
-/// A presence that does not belong to a channel ([`EndpointHandle::track`](crate::EndpointHandle::track)), for example
-/// of a job, a bot or a bridge. Dropping this ends the presence. Like an endpoint handle, it keeps the adapter running.
+/// A presence that doesn't belong to a channel, such as one for a background job or a bot.
+///
+/// Create one with [`EndpointHandle::track`](crate::EndpointHandle::track), and drop it to remove the presence. Like an
+/// endpoint handle, it keeps the adapter running.
 #[must_use = "dropping what is tracked untracks it"]
 pub struct Tracked {
     service: Arc<PresenceService>,
@@ -29,25 +31,28 @@ impl Tracked {
         Self { service, topic, key, owner }
     }
 
-    /// The topic.
+    /// Returns the topic.
     pub fn topic(&self) -> &Topic {
         &self.topic
     }
 
-    /// The key.
+    /// Returns the key.
     pub fn key(&self) -> &str {
         &self.key
     }
 
-    /// The current meta.
+    /// Returns the current meta.
     pub fn meta(&self) -> Option<Meta> {
         self.service.meta(&self.topic, &self.key, self.owner)
     }
 
-    /// Replaces the meta. Clients get one diff, in which the new meta has the old one's ref as `phx_ref_prev`.
+    /// Replaces the meta.
+    ///
+    /// Clients receive a single diff, in which the new meta's `phx_ref_prev` is the old meta's ref.
     ///
     /// # Errors
-    /// The meta is not a JSON object or is too long, or the server has shut down. The old meta stays.
+    /// Returns an error if the meta isn't a JSON object or is too long, or if the server has shut down. The old meta is
+    /// kept in these cases.
     pub fn update(&mut self, meta: impl IntoPayload) -> Result<PhxRef, TrackError> {
         self.update_when(PublishWhen::Now, meta)
     }
@@ -56,10 +61,10 @@ impl Tracked {
         self.service.update(&self.topic, &self.key, self.owner, meta, when)
     }
 
-    /// As [`update`](Self::update), but computes the new meta from the old one.
+    /// Like [`update`](Self::update), but computes the new meta from the old one.
     ///
     /// # Errors
-    /// As [`update`](Self::update).
+    /// Returns the same errors as [`update`](Self::update).
     pub fn update_with<M: IntoPayload>(&mut self, update: impl FnOnce(&Meta) -> M) -> Result<PhxRef, TrackError> {
         self.update_with_when(PublishWhen::Now, update)
     }
@@ -74,7 +79,7 @@ impl Tracked {
         self.update_when(when, update(&meta))
     }
 
-    /// Ends the presence, like dropping it.
+    /// Removes the presence. This is the same as dropping it.
     pub fn untrack(self) {}
 
     /// Keeps the presence for the linger time of its topic, because its connection was lost and may come back. The

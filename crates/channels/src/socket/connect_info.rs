@@ -48,7 +48,7 @@ pub struct ConnectInfo<A> {
 }
 
 impl<A> ConnectInfo<A> {
-    /// The application's state.
+    /// Returns the application's state.
     pub fn state(&self) -> &A {
         &self.endpoint.state
     }

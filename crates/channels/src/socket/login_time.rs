@@ -29,7 +29,7 @@ use std::time::Instant;
 pub struct LoginTime(pub(crate) Instant);
 
 impl LoginTime {
-    /// The current time. Call this for each request.
+    /// Returns the current time. Call this for each request.
     #[must_use]
     pub fn now() -> Self {
         Self(Instant::now())

@@ -208,7 +208,7 @@ impl Default for MountOptions {
 }
 
 impl MountOptions {
-    /// The defaults.
+    /// Creates the default options.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -240,7 +240,7 @@ impl MountOptions {
         Self { serializers: serializers.into_iter().collect(), ..self }
     }
 
-    /// Sets which origins may connect from a browser. Default: [`CheckOrigin::SameHost`].
+    /// Sets which origins can connect from a browser. Default: [`CheckOrigin::SameHost`].
     #[must_use]
     pub fn with_check_origin(self, check_origin: CheckOrigin) -> Self {
         Self { check_origin, ..self }
@@ -302,7 +302,7 @@ impl MountOptions {
         self
     }
 
-    /// Sets whether clients can connect with WebSockets. Default: yes.
+    /// Sets whether clients can connect with WebSockets. Default: `true`.
     #[must_use]
     pub fn with_websocket(self, websocket: bool) -> Self {
         Self { websocket, ..self }
@@ -347,7 +347,7 @@ impl MountOptions {
         Self { max_frame_size, ..self }
     }
 
-    /// Sets whether the server checks that text is UTF-8 before it decodes the JSON. Default: yes, and invalid text
+    /// Sets whether the server checks that text is UTF-8 before it decodes the JSON. Default: `true`, and invalid text
     /// closes the connection with 1007. Without the check, such text counts as a [malformed
     /// message](Self::max_malformed).
     #[must_use]
@@ -374,7 +374,7 @@ impl MountOptions {
         Self { max_channels_per_transport, ..self }
     }
 
-    /// Sets how many [subscriptions](crate::Context::subscribe) a channel may have. Default: 100. Two subscriptions to
+    /// Sets how many [subscriptions](crate::Context::subscribe) a channel can have. Default: 100. Two subscriptions to
     /// the same topic count twice.
     #[must_use]
     pub fn with_max_subscriptions(self, max_subscriptions: usize) -> Self {
@@ -400,7 +400,7 @@ impl MountOptions {
         Self { max_waiting_bytes, ..self }
     }
 
-    /// Sets how often clients of this mount may connect, join and push. Default: the [limits of the
+    /// Sets how often clients of this mount can connect, join and push. Default: the [limits of the
     /// endpoint](crate::Config::with_rate_limits).
     #[must_use]
     pub fn with_rate_limits(self, rate_limits: RateLimits) -> Self {

@@ -40,12 +40,7 @@ const TOPIC: &str = "suite:1";
 
 const LOG_LIMITS: LogLimits = LogLimits::new(Duration::from_secs(600), 1 << 20);
 
-/// Runs all tests of adapters with clusters of three nodes, and panics at the first that fails. Also tests the [shared
-/// log](Adapter::log) and the [leases](Adapter::leases), if the adapter has them. The tests of leases wait some seconds
-/// for a lease to end.
-///
-/// `connect(cluster, node)` creates the adapter of one node. Nodes of the same cluster must reach each other, but no
-/// other nodes. Each run uses new names for its clusters, so you can use a broker that is already running.
+/// Runs the test suite that every adapter must pass, on clusters of three nodes.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -62,13 +57,19 @@ const LOG_LIMITS: LogLimits = LogLimits::new(Duration::from_secs(600), 1 << 20);
 /// # }
 /// ```
 ///
-/// If the adapter has leases, also run [`epoch_suite`], which tests a broker that loses its data.
+/// `connect(cluster, node)` creates the adapter for one node. Nodes in the same cluster must be able to reach each
+/// other, but no other nodes. Each run uses new cluster names, so you can test against a broker that is already
+/// running.
 ///
-/// The suite repeats appends to the shared log, as a node does after a lost answer. It cannot interrupt your adapter's
-/// connections: if the adapter itself retries a broadcast, test yourself that no node receives it twice.
+/// If the adapter has a [shared log](Adapter::log) or [leases](Adapter::leases), the suite tests them too. The lease
+/// tests wait a few seconds for a lease to expire. For an adapter with leases, also run [`epoch_suite`], which tests a
+/// broker that loses its data.
+///
+/// The suite retries appends to the shared log, as a node does after a lost response. It can't interrupt your adapter's
+/// connections, so if the adapter retries broadcasts itself, write your own test that no node receives one twice.
 ///
 /// # Panics
-/// If a test fails. The message says what was expected and what came.
+/// Panics at the first test that fails. The message shows what was expected and what was received.
 pub async fn adapter_suite<A: Adapter>(connect: impl AsyncFn(String, String) -> A) {
     let cluster = async |case: &str| {
         let run = random();

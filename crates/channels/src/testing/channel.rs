@@ -43,8 +43,7 @@ impl fmt::Display for MessageRef {
     }
 }
 
-/// A topic that the client has joined. All clones are the same join. Dropping it does not leave the topic: see
-/// [`leave`](Self::leave).
+/// A topic that a test client has joined.
 ///
 /// ```
 /// # use serde_json::json;
@@ -59,6 +58,9 @@ impl fmt::Display for MessageRef {
 /// assert_reply!(channel, leave, "ok");
 /// # }
 /// ```
+///
+/// All clones refer to the same channel. Dropping a `TestChannel` doesn't leave the topic; call [`leave`](Self::leave)
+/// for that.
 #[derive(Clone, Debug)]
 pub struct TestChannel {
     pub(super) client: Rc<TestSocketState>,
@@ -67,12 +69,12 @@ pub struct TestChannel {
 }
 
 impl TestChannel {
-    /// The topic.
+    /// Returns the topic.
     pub fn topic(&self) -> &Topic {
         &self.topic
     }
 
-    /// The client that has joined this topic.
+    /// Returns the client that has joined this topic.
     pub fn socket(&self) -> TestSocket {
         TestSocket(self.client.clone())
     }
@@ -81,15 +83,14 @@ impl TestChannel {
     /// Check the reply with [`assert_reply!`](crate::assert_reply).
     ///
     /// # Panics
-    /// If the connection is closed, or the payload cannot be serialized.
+    /// Panics if the connection is closed, or the payload cannot be serialized.
     #[track_caller]
     pub fn push(&self, event: &str, payload: impl IntoPayload) -> MessageRef {
         self.client.send(Some(&self.join_ref), &self.topic, event, payload)
     }
 
-    /// Waits for the [question](crate::Context::ask) `event`, and answers it with the status and the payload of
-    /// `reply`. Returns the payload of the question. A question that the test does not answer times out. A reply
-    /// without a payload gives the answer `null`, like a JavaScript handler that returns nothing.
+    /// Waits for the [question](crate::Context::ask) named `event`, answers it with `reply`, and returns the question's
+    /// payload.
     ///
     /// ```
     /// # use serde_json::json;
@@ -103,8 +104,11 @@ impl TestChannel {
     /// # }
     /// ```
     ///
+    /// If `reply` has no payload, the answer is `null`, as from a JavaScript handler that returns nothing. A question
+    /// that the test doesn't answer times out.
+    ///
     /// # Panics
-    /// If no such question comes within 5 s, or the payload of `reply` is bytes.
+    /// Panics if the question doesn't arrive within 5 s, or if the payload of `reply` is bytes.
     pub async fn answer(&self, event: &str, reply: Reply) -> Payload {
         let Payload::Json(response) = &reply.payload.unwrap_or_else(|| PayloadRef::Json(RawValue::NULL).to_payload())
         else {
@@ -131,11 +135,11 @@ impl TestChannel {
         PayloadRef::Json(payload).to_payload()
     }
 
-    /// Leaves the topic. Check the reply with [`assert_reply!`](crate::assert_reply), and the end of the channel with
-    /// `assert_push!(channel, "phx_close")`.
+    /// Leaves the topic. Check the reply with [`assert_reply!`](crate::assert_reply), and check that the channel closes
+    /// with `assert_push!(channel, "phx_close")`.
     ///
     /// # Panics
-    /// If the connection is closed.
+    /// Panics if the connection is closed.
     #[track_caller]
     pub fn leave(&self) -> MessageRef {
         self.push(events::LEAVE, Payload::empty())
@@ -145,7 +149,7 @@ impl TestChannel {
     /// [`assert_broadcast!`](crate::assert_broadcast) does not see it.
     ///
     /// # Panics
-    /// If the payload is neither a JSON object nor bytes.
+    /// Panics if the payload is neither a JSON object nor bytes.
     #[track_caller]
     pub fn broadcast_from(&self, event: &str, payload: impl IntoPayload) {
         let kit = &self.client.kit;

@@ -22,7 +22,7 @@ use crate::refusal::Refusal;
 /// How many bytes of a client may wait for the worker, which runs only while the test awaits something.
 const MAX_UNREAD_BYTES: usize = 64 << 20;
 
-/// A client that is about to connect, see [`TestEndpoint::connecting`]. Await it.
+/// A builder for a test client, as returned by [`TestEndpoint::connecting`]. Await it to connect.
 #[must_use = "await it"]
 pub struct Connecting {
     endpoint: TestEndpoint,
@@ -55,24 +55,26 @@ impl Connecting {
         }
     }
 
-    /// Adds parameters. They must serialize to a map. Its values become strings, and the keys of nested maps get
-    /// brackets, as in a URL.
+    /// Adds query parameters.
+    ///
+    /// As in a URL, the values become strings, and the keys of nested maps are put in brackets.
     ///
     /// # Panics
-    /// If `params` does not serialize to a map.
+    /// Panics if `params` doesn't serialize to a map.
     #[track_caller]
     pub fn params(mut self, params: impl Serialize) -> Self {
         push_params(params, &mut self.query);
         self
     }
 
-    /// Sets the path. This is needed if the socket's path has variables, or if it has several paths.
+    /// Sets the path to connect to. You need this if the socket's path has variables, or if it's mounted at several
+    /// paths.
     pub fn at(self, path: &str) -> Self {
         Self { path: path.to_owned(), ..self }
     }
 
-    /// Adds a header field, such as `origin`, or `user-agent` and `x-..`, which [`ConnectInfo`](crate::ConnectInfo)
-    /// returns.
+    /// Adds a request header, such as `origin`, or one that [`ConnectInfo`](crate::ConnectInfo) exposes, such as
+    /// `user-agent`.
     pub fn header(self, name: &str, value: &str) -> Self {
         Self { request: self.request.header(name, value), ..self }
     }
@@ -82,8 +84,10 @@ impl Connecting {
         Self { peer_addr: Some(peer_addr), ..self }
     }
 
-    /// Sends `token` as the option `authToken` of npm `phoenix` does. [`Socket::connect`](crate::Socket::connect) gets it
-    /// if the mount has [`with_auth_token`](crate::MountOptions::with_auth_token).
+    /// Sends `token` in the same way as the `authToken` option of the `phoenix` npm package.
+    ///
+    /// [`Socket::connect`](crate::Socket::connect) receives it if the mount has enabled
+    /// [`with_auth_token`](crate::MountOptions::with_auth_token).
     pub fn auth_token(self, token: &str) -> Self {
         self.header("sec-websocket-protocol", &offer_token(token))
     }
@@ -139,14 +143,16 @@ impl IntoFuture for Connecting {
     }
 }
 
-/// The client was refused.
+/// The error returned when the server rejects a test client.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Refused {
-    /// What [`Socket::connect`](crate::Socket::connect) returned; `None` if it did not run, or panicked.
+    /// The error from [`Socket::connect`](crate::Socket::connect), or `None` if `connect` panicked or didn't run.
     pub refusal: Option<Refusal>,
-    /// The HTTP status that the client sees. With [told refusals](crate::MountOptions::with_told_refusals), the close
-    /// code is 4000 plus this status.
+    /// The HTTP status that the client sees.
+    ///
+    /// If the mount uses [`with_told_refusals`](crate::MountOptions::with_told_refusals), the close code is 4000 plus
+    /// this status.
     pub status: StatusCode,
     /// The body of the response, or the reason in the Close frame if the mount has `with_told_refusals`.
     pub body: Bytes,

@@ -26,8 +26,7 @@ use crate::endpoint::{Endpoint, SocketPaths};
 use crate::handle::EndpointHandle;
 use crate::socket::Socket;
 
-/// An endpoint without network, in the test's own thread. Its worker runs only while the test awaits a future of this
-/// module, such as [`run`](Self::run). All clones are the same endpoint. It needs a tokio runtime of any kind.
+/// An endpoint that runs on the test's own thread, without a network.
 ///
 /// ```
 /// # use serde_json::json;
@@ -49,6 +48,9 @@ use crate::socket::Socket;
 /// assert_eq!(sockets.len(), 2);
 /// # }
 /// ```
+///
+/// The server runs only while the test is awaiting a future from this module, such as [`run`](Self::run). It works on
+/// any kind of tokio runtime. All clones refer to the same endpoint.
 #[derive(Clone, Debug)]
 pub struct TestEndpoint(pub(super) Rc<Kit>);
 
@@ -66,10 +68,10 @@ pub(super) struct Kit {
 }
 
 impl TestEndpoint {
-    /// Starts an endpoint as the application configures it. Its listen addresses are ignored.
+    /// Starts your application's endpoint for testing. Its listen addresses are ignored.
     ///
     /// # Panics
-    /// If the endpoint cannot start, for example because its secret is too short.
+    /// Panics if the endpoint cannot start, for example because its secret is too short.
     #[track_caller]
     pub fn start<A: Send + Sync + 'static>(endpoint: Endpoint<A>) -> Self {
         let waiters = Arc::new(Waiters::default());
@@ -84,24 +86,26 @@ impl TestEndpoint {
         Self(Rc::new(Kit { worker, running, handle, recorder, heartbeats: Heartbeats::default(), waiters, sockets }))
     }
 
-    /// The endpoint's handle, for broadcasts, disconnects and tokens.
+    /// Returns the endpoint's handle, which you can use to broadcast, disconnect clients and sign tokens.
     pub fn handle(&self) -> &EndpointHandle {
         &self.0.handle
     }
 
-    /// Connects a client to the socket `S`. `params` must serialize to a map. Its values become strings, and the keys
-    /// of nested maps get brackets, as in a URL.
+    /// Connects a client to the socket `S`.
+    ///
+    /// `params` must serialize to a map. As in a URL, the values become strings, and the keys of nested maps are put in
+    /// brackets.
     ///
     /// # Errors
-    /// [`Socket::connect`] refused the client, or the request failed before it was called.
+    /// Returns an error if [`Socket::connect`] rejects the client, or if the request fails before `connect` is called.
     ///
     /// # Panics
-    /// If `S` is not mounted.
+    /// Panics if `S` isn't mounted.
     pub async fn connect<S: Socket>(&self, params: impl Serialize) -> Result<TestSocket, Refused> {
         self.connecting::<S>().params(params).await
     }
 
-    /// Like [`connect`](Self::connect), with more options for the client.
+    /// Like [`connect`](Self::connect), but returns a builder with more options for the client.
     ///
     /// ```
     /// # use wingbeat_channels::testing::*;
@@ -135,13 +139,15 @@ impl TestEndpoint {
         self.0.recorder.state.lock().subscribed.insert(topic, interest);
     }
 
-    /// Awaits a future that is not from this module, and runs the worker meanwhile.
+    /// Runs the server while awaiting a future from outside this module, such as `sleep`.
     pub async fn run<F: Future>(&self, future: F) -> F::Output {
         self.0.run(future).await
     }
 
-    /// Drains the endpoint, as at the end of the process: clients are closed with 1012, and channels terminate.
-    /// Callbacks and tasks that have not finished within the drain's time are cancelled. The adapter is flushed last.
+    /// Drains the endpoint, as a graceful shutdown would.
+    ///
+    /// The server closes connections with code 1012, and their channels terminate. Callbacks and tasks that haven't
+    /// finished by the drain timeout are canceled. Finally, the adapter is flushed.
     pub async fn drain(&self, drain: Drain) {
         self.run(async { self.0.running.write().await.drain(drain).await }).await;
     }

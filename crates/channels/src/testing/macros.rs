@@ -1,15 +1,6 @@
 //! The assertions for tests. They expand in the crates of users, so all items that they name must be public.
 
-/// Waits until the client gets `event` on `channel`, from [`push`](crate::Context::push) or from a broadcast, and
-/// returns its [`Payload`](crate::Payload). If it does not come, panics with a list of what came instead. Other
-/// messages stay available to later assertions.
-///
-/// - `assert_push!(channel, "event")`: with any payload;
-/// - `assert_push!(channel, "event", { "text": "hi" })`: with this JSON, as in `json!`; objects may have more members;
-/// - `assert_push!(channel, "event", Said { text } if text.len() > 1)`: with a payload that matches this pattern and
-///   the optional guard. The payload is deserialized as the type of the pattern.
-///
-/// All forms may end with `within = Duration`; the default is 100 ms. This works only in `async` code.
+/// Asserts that the client receives `event` on `channel`, and returns the event's [`Payload`](crate::Payload).
 ///
 /// ```
 /// # use std::time::Duration;
@@ -22,6 +13,20 @@
 /// assert_push!(bob, "stopped_typing", within = Duration::from_secs(5));
 /// # }
 /// ```
+///
+/// The event can come from a [`push`](crate::Context::push) or from a broadcast. The macro has three forms:
+///
+/// - `assert_push!(channel, "event")` accepts any payload.
+/// - `assert_push!(channel, "event", { "text": "hi" })` matches JSON, written as in `json!`. Any fields that you don't
+///   list are ignored.
+/// - `assert_push!(channel, "event", Said { text } if text.len() > 1)` deserializes the payload as the pattern's type,
+///   and matches it against the pattern and the optional guard.
+///
+/// The macro waits up to 100 ms, so it works only in `async` code. To change the timeout, add `within = Duration` as
+/// the last argument. Messages that don't match remain available to later assertions.
+///
+/// # Panics
+/// Panics if no matching event arrives in time. The message lists what arrived instead.
 #[macro_export]
 macro_rules! assert_push {
     ($channel:expr, $event:expr $(, $($pattern_and_within:tt)*)?) => {
@@ -29,8 +34,9 @@ macro_rules! assert_push {
     };
 }
 
-/// Waits for the given time, 100 ms by default, and panics if such a push comes on `channel`. The forms are those of
-/// [`assert_push!`].
+/// Asserts that the client doesn't receive a matching event on `channel`.
+///
+/// Waits 100 ms by default, and accepts the same arguments as [`assert_push!`].
 #[macro_export]
 macro_rules! refute_push {
     ($channel:expr, $event:expr $(, $($pattern_and_within:tt)*)?) => {
@@ -38,9 +44,7 @@ macro_rules! refute_push {
     };
 }
 
-/// Waits for the reply with this status to the message that [`push`](crate::testing::TestChannel::push) or
-/// [`leave`](crate::testing::TestChannel::leave) has sent, and returns its payload: `assert_reply!(channel,
-/// message_ref, "ok", { "text": "hi" })`. The forms are those of [`assert_push!`].
+/// Asserts that a message gets a reply with the given status, and returns the reply's payload.
 ///
 /// ```
 /// # use serde_json::json;
@@ -50,6 +54,10 @@ macro_rules! refute_push {
 /// assert_reply!(channel, say, "error", { "reason": "empty text" });
 /// # }
 /// ```
+///
+/// Pass the ref that [`push`](crate::testing::TestChannel::push) or [`leave`](crate::testing::TestChannel::leave)
+/// returned, as in `assert_reply!(channel, message_ref, "ok", { "text": "hi" })`. The payload and timeout arguments are
+/// the same as for [`assert_push!`].
 #[macro_export]
 macro_rules! assert_reply {
     ($channel:expr, $ref:expr, $status:expr $(, $($pattern_and_within:tt)*)?) => {
@@ -57,8 +65,9 @@ macro_rules! assert_reply {
     };
 }
 
-/// Waits for the given time, 100 ms by default, and panics if the message gets a reply. If a status is given, only
-/// replies with this status count. The forms are those of [`assert_reply!`].
+/// Asserts that a message gets no reply or, if you pass a status, no reply with that status.
+///
+/// Waits 100 ms by default, and accepts the same arguments as [`assert_reply!`].
 #[macro_export]
 macro_rules! refute_reply {
     ($channel:expr, $ref:expr $(, within = $within:expr)? $(,)?) => {
@@ -69,8 +78,7 @@ macro_rules! refute_reply {
     };
 }
 
-/// Waits until `event` is broadcast to the topic of `channel`, and returns its payload. The test must have joined with
-/// [`subscribe_and_join`](crate::testing::TestSocket::subscribe_and_join). The forms are those of [`assert_push!`].
+/// Asserts that `event` is broadcast to the topic of `channel`, and returns its payload.
 ///
 /// ```
 /// # use serde_json::json;
@@ -81,6 +89,9 @@ macro_rules! refute_reply {
 /// assert_broadcast!(channel, "said", { "text": "hi" });
 /// # }
 /// ```
+///
+/// The test must have joined with [`subscribe_and_join`](crate::testing::TestSocket::subscribe_and_join). The macro
+/// accepts the same arguments as [`assert_push!`].
 #[macro_export]
 macro_rules! assert_broadcast {
     ($channel:expr, $event:expr $(, $($pattern_and_within:tt)*)?) => {
@@ -88,8 +99,9 @@ macro_rules! assert_broadcast {
     };
 }
 
-/// Waits for the given time, 100 ms by default, and panics if such a broadcast comes. The forms are those of
-/// [`assert_push!`].
+/// Asserts that no matching event is broadcast to the topic.
+///
+/// Waits 100 ms by default, and accepts the same arguments as [`assert_push!`].
 #[macro_export]
 macro_rules! refute_broadcast {
     ($channel:expr, $event:expr $(, $($pattern_and_within:tt)*)?) => {

@@ -1,10 +1,4 @@
-//! Tests of sockets and channels without a network: one thread, no listener, and tokio's clock, which may be paused.
-//!
-//! A [`TestEndpoint`] is an endpoint whose worker runs only while the test awaits something.
-//! [`connect`](TestEndpoint::connect) runs the real [`Socket::connect`], and a [`TestSocket`] uses the real protocol,
-//! but through memory instead of a network. A [`TestChannel`] pushes messages. Check what comes with [`assert_push!`],
-//! [`assert_reply!`] and [`assert_broadcast!`], and that something does not come with [`refute_push!`],
-//! [`refute_reply!`] and [`refute_broadcast!`].
+//! Utilities for testing sockets and channels without a network.
 //!
 //! ```
 //! use serde_json::json;
@@ -41,8 +35,15 @@
 //! # tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap().block_on(test());
 //! ```
 //!
-//! With a paused clock, waiting takes no time: the clock jumps to the next timer as soon as all tasks are idle. So a
-//! `join` that takes ten seconds, a timeout and a `refute_..!` all end at once.
+//! A [`TestEndpoint`] runs your server on the test's own thread, whenever the test is awaiting something from this
+//! module. [`connect`](TestEndpoint::connect) calls your real [`Socket::connect`] and returns a [`TestSocket`], which
+//! speaks the real protocol in memory. Joining a topic gives you a [`TestChannel`] for pushing messages.
+//!
+//! Check that a message arrives with [`assert_push!`], [`assert_reply!`] or [`assert_broadcast!`], and that it doesn't
+//! with [`refute_push!`], [`refute_reply!`] or [`refute_broadcast!`].
+//!
+//! If you pause tokio's clock, it jumps to the next timer whenever all tasks are idle. A `join` that takes ten seconds,
+//! a timeout and the `refute_` macros then all finish immediately.
 
 mod adapter_suite;
 mod channel;
@@ -72,11 +73,12 @@ use crate::endpoint::Endpoint;
 use crate::socket::Socket;
 pub use crate::{assert_broadcast, assert_push, assert_reply, refute_broadcast, refute_push, refute_reply};
 
-/// Connects a client to a new endpoint that has only the socket `S`, with the default value of its state. If you need
-/// another state or several clients, use a [`TestEndpoint`].
+/// Starts an endpoint with only the socket `S` and its default state, and connects a client to it.
+///
+/// If you need a different state or several clients, use a [`TestEndpoint`].
 ///
 /// # Errors
-/// [`Socket::connect`] refused the client.
+/// Returns an error if [`Socket::connect`] rejects the client.
 pub async fn connect<S: Socket<State: Default>>(params: impl serde::Serialize) -> Result<TestSocket, Refused> {
     let endpoint = Endpoint::new(Config::new()).with_state(S::State::default()).socket::<S>("/socket");
     TestEndpoint::start(endpoint).connect::<S>(params).await

@@ -16,8 +16,7 @@ use crate::presence::{PRESENCE_DIFF, PRESENCE_STATE, Presences};
 /// How long [`TestPresence::wait_for`] waits.
 const WITHIN: Duration = Duration::from_secs(5);
 
-/// The presences of a topic, as a client sees them. It merges `presence_state` and the diffs with the same algorithm as
-/// npm `phoenix` and the browser client.
+/// A topic's presence list, as one test client sees it.
 ///
 /// ```
 /// # use serde_json::json;
@@ -49,6 +48,9 @@ const WITHIN: Duration = Duration::from_secs(5);
 /// # }
 /// # tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap().block_on(test());
 /// ```
+///
+/// It merges `presence_state` and the diffs with the same algorithm as the browser client and the `phoenix` npm
+/// package.
 #[derive(Debug)]
 pub struct TestPresence {
     channel: TestChannel,
@@ -69,44 +71,48 @@ struct ReceivedMetas {
 }
 
 impl TestPresence {
-    /// Follows the presences of `channel` from now on. This takes all its `presence_state` and `presence_diff`
-    /// messages, so no assertion may wait for them.
+    /// Starts following the presence list of `channel`.
+    ///
+    /// This consumes the channel's `presence_state` and `presence_diff` events, so don't check for them with other
+    /// assertions.
     pub fn new(channel: &TestChannel) -> Self {
         Self { channel: channel.clone(), state: BTreeMap::new(), waiting: Some(Vec::new()) }
     }
 
-    /// The keys, sorted.
+    /// Returns the keys, sorted.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
         self.state.keys().map(String::as_str)
     }
 
-    /// The metas of a key.
+    /// Returns the metas of a key.
     pub fn metas(&self, key: &str) -> &[Value] {
         self.state.get(key).map_or(&[], Vec::as_slice)
     }
 
-    /// Whether the client has got a `presence_state`.
+    /// Returns whether the client has received a `presence_state` event.
     pub fn is_synced(&self) -> bool {
         self.waiting.is_none()
     }
 
-    /// The refs of all metas by key, sorted. They must be equal to [`refs_of`](Self::refs_of) the server's list.
+    /// Returns the sorted refs of all metas, by key.
+    ///
+    /// To check that the client is in sync, compare this with the result of [`refs_of`](Self::refs_of).
     pub fn refs(&self) -> BTreeMap<String, Vec<String>> {
         let of = |metas: &Vec<Value>| sorted(metas.iter().map(|meta| meta["phx_ref"].as_str().unwrap_or_default()));
         self.state.iter().map(|(key, metas)| (key.clone(), of(metas))).collect()
     }
 
-    /// The refs in a list of the server, in the form of [`refs`](Self::refs).
+    /// Returns the refs in a server-side list, in the same form as [`refs`](Self::refs).
     pub fn refs_of(presences: &Presences) -> BTreeMap<String, Vec<String>> {
         let of =
             |listed: &crate::presence::Listed| sorted(listed.metas().iter().map(|meta| meta.phx_ref().to_string()));
         presences.iter().map(|listed| (listed.key().to_owned(), of(listed))).collect()
     }
 
-    /// Applies presence messages until `is_so` returns true.
+    /// Applies presence updates until `is_so` returns `true`.
     ///
     /// # Panics
-    /// If that takes more than 5 s, or the connection ends before. The panic message begins with `what`.
+    /// Panics if that takes more than 5 s, or if the connection closes first. The panic message starts with `what`.
     pub async fn wait_for(&mut self, what: &str, is_so: impl Fn(&Self) -> bool) {
         let waiting = async {
             while !is_so(self) {
@@ -119,10 +125,10 @@ impl TestPresence {
         assert!(is_met, "{what}: not within {WITHIN:?}; present are {:?}", self.state);
     }
 
-    /// Applies all messages that were sent until now.
+    /// Applies every presence update that the server has sent so far.
     ///
     /// # Panics
-    /// If the connection ends before.
+    /// Panics if the connection closes first.
     pub async fn settle(&mut self) {
         let socket = TestSocket(Rc::clone(&self.channel.client));
         socket.heartbeat().await;

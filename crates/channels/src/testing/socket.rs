@@ -25,8 +25,7 @@ use crate::payload::payload_or_panic;
 /// How long [`TestSocket::close`] waits for the channels to end.
 const CLOSE: Duration = Duration::from_secs(5);
 
-/// A connected client. All clones are the same client. The connection ends when the last clone and the last of its
-/// channels are dropped.
+/// A connected test client.
 ///
 /// ```
 /// # use serde_json::json;
@@ -46,6 +45,8 @@ const CLOSE: Duration = Duration::from_secs(5);
 /// socket.close().await;
 /// # }
 /// ```
+///
+/// All clones refer to the same client. The connection closes once all clones and all of their channels are dropped.
 #[derive(Clone, Debug)]
 pub struct TestSocket(pub(super) Rc<TestSocketState>);
 
@@ -80,24 +81,24 @@ impl TestSocket {
         }))
     }
 
-    /// The endpoint that this client is connected to.
+    /// Returns the endpoint that this client is connected to.
     pub fn endpoint(&self) -> TestEndpoint {
         TestEndpoint(self.0.kit.clone())
     }
 
-    /// The id of the connection, for example for
-    /// [`EndpointHandle::list_channels`](crate::EndpointHandle::list_channels).
+    /// Returns the connection's ID, which you can pass to
+    /// [`EndpointHandle::list_channels`](crate::EndpointHandle::list_channels), for example.
     pub fn connection(&self) -> ConnectionId {
         self.0.connection
     }
 
-    /// Joins a topic, and waits for the reply without a timeout. Returns the payload of the reply, and the channel.
+    /// Joins a topic, and returns the reply's payload and the channel. This waits for the reply without a timeout.
     ///
     /// # Errors
-    /// The payload of the refusal; [`Payload::empty`] if it has none.
+    /// Returns the rejection's payload if the join is rejected, or [`Payload::empty`] if the rejection has none.
     ///
     /// # Panics
-    /// If the connection ends before the reply, or `params` cannot be serialized.
+    /// Panics if the connection closes before the reply arrives, or if `params` can't be serialized.
     pub async fn join(
         &self,
         topic: impl Into<Topic>,
@@ -115,11 +116,11 @@ impl TestSocket {
         Ok((reply.payload, TestChannel { client: self.0.clone(), topic, join_ref }))
     }
 
-    /// As [`join`](Self::join), and records broadcasts to the topic, starting before the join, for
+    /// Like [`join`](Self::join), but first starts recording the topic's broadcasts for
     /// [`assert_broadcast!`](crate::assert_broadcast).
     ///
     /// # Errors
-    /// As [`join`](Self::join).
+    /// Returns the same errors as [`join`](Self::join).
     pub async fn subscribe_and_join(
         &self,
         topic: impl Into<Topic>,
@@ -133,7 +134,7 @@ impl TestSocket {
     /// Sends a heartbeat and waits for the reply.
     ///
     /// # Panics
-    /// If the connection ends before.
+    /// Panics if the connection closes first.
     pub async fn heartbeat(&self) {
         let topic = Topic::from(events::PHOENIX);
         let message_ref = self.0.send(None, &topic, events::HEARTBEAT, Payload::empty());
@@ -142,14 +143,16 @@ impl TestSocket {
     }
 
     /// Renews a socket that [expires](crate::Socket::expires_at) with new params and a new auth token, and waits for
-    /// the reply. The client never does this by itself. A paused clock does not move the system's time, so the lifetime
-    /// of any token counts from this call.
+    /// the reply.
+    ///
+    /// Test clients never renew automatically. A paused clock doesn't advance the system time, so any token's lifetime
+    /// counts from this call.
     ///
     /// # Errors
-    /// The payload of the refusal; [`Payload::empty`] if it has none.
+    /// Returns the rejection's payload if the renewal is rejected, or [`Payload::empty`] if the rejection has none.
     ///
     /// # Panics
-    /// If the connection ends before the reply, or `params` does not serialize to a map.
+    /// Panics if the connection closes before the reply arrives, or if `params` doesn't serialize to a map.
     pub async fn reauth(&self, params: impl Serialize, auth_token: Option<&str>) -> Result<(), Payload> {
         let topic = Topic::from(events::PHOENIX);
         let mut query = query::VSN.to_owned();
@@ -165,14 +168,14 @@ impl TestSocket {
     /// Sends text unchanged, even if it is not a valid message.
     ///
     /// # Panics
-    /// If the connection is closed.
+    /// Panics if the connection is closed.
     #[track_caller]
     pub fn send_text(&self, text: &str) {
         let sent = self.0.client.send(wingbeat_transport::Message::Text(text));
         sent.unwrap_or_else(|error| panic!("{text} cannot be sent: {error}"));
     }
 
-    /// The code with which the server has closed the connection; `None` if the client has not got a Close yet.
+    /// Returns the server's close code, or `None` if the client hasn't received a Close frame yet.
     pub fn close_code(&self) -> Option<CloseCode> {
         self.0.client.closed().map(|frame| frame.code())
     }
@@ -187,7 +190,7 @@ impl TestSocket {
     /// Closes the connection from the client's side, and waits until all its channels have terminated.
     ///
     /// # Panics
-    /// If that takes more than 5 s.
+    /// Panics if that takes more than 5 s.
     pub async fn close(&self) {
         let client = &self.0;
         client.client.close(CloseCode::NORMAL, "");

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-/// The types of a socket cannot be written. The text says why, and what to do.
+/// The error returned when a socket's types can't be written. The message explains why, and what to do.
 #[derive(thiserror::Error)]
 #[error(transparent)]
 pub struct TypesError(#[from] TypesFault);

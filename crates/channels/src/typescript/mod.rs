@@ -1,12 +1,4 @@
-//! TypeScript types for the channels of a socket, made from its Rust types. The guide is `docs/guide/types.md`.
-//!
-//! Derive [`JsonSchema`](schemars::JsonSchema) for the messages, declare them in [`ChannelTypes`], and call
-//! [`write()`]. The page then creates its socket as `new Socket<Routes>("/socket")`.
-//!
-//! Three serde attributes need care. With `#[serde(flatten)]` on an `Option` of an enum, the type is a union with an
-//! object type for each variant, and another for `None`. Use TypeScript's `in` operator to tell them apart. With
-//! `#[serde(with)]` on a field, add `#[schemars(with)]` to name the serialized type. `schemars` ignores `#[serde(tag)]`
-//! on a struct, so replace such a struct with an enum that has one variant.
+//! Generates TypeScript types for a socket's channels from its Rust types.
 //!
 //! ```text
 //! schema     reads the JSON Schema of a Rust type as a `shape`
@@ -14,6 +6,16 @@
 //! source     writes them as TypeScript, with the `names` of the types
 //! mismatch   checks a value against a shape, for the testing kit
 //! ```
+//!
+//! Derive [`JsonSchema`](schemars::JsonSchema) for your messages, declare them in [`ChannelTypes`], and call
+//! [`write()`]. In the page, create the socket with `new Socket<Routes>("/socket")`. For the guide, see
+//! `docs/guide/types.md`.
+//!
+//! # Serde attributes that need special handling
+//! - `#[serde(flatten)]` on an `Option` of an enum generates a union with one object type for each variant and another
+//!   for `None`. Use TypeScript's `in` operator to tell these object types apart.
+//! - `#[serde(with)]` on a field needs a matching `#[schemars(with)]` that specifies the serialized type.
+//! - `#[serde(tag)]` on a struct is ignored by `schemars`. Use an enum with a single variant instead.
 
 pub(crate) mod catalog;
 mod error;
@@ -35,12 +37,13 @@ use error::TypesFault;
 pub use crate::socket::declared_types::ChannelTypes;
 use crate::socket::{Routes, Socket};
 
-/// Writes the types of all channels of `S` to a TypeScript file, and creates its folder. A file that is current stays
-/// untouched, so that a development server does not reload the page.
+/// Writes the types for all of the channels of `S` to a TypeScript file, creating its directory if necessary.
+///
+/// If the file is already up to date, it's left untouched so that a development server doesn't reload the page.
 ///
 /// # Errors
-/// A declared type does not suit its place in [`ChannelTypes`], or the file cannot be written. The function also
-/// refuses to overwrite a file that it has not generated.
+/// Returns an error if a type can't be used where [`ChannelTypes`] declares it, if the file can't be written, or if
+/// this would overwrite a file that this function didn't generate.
 pub fn write<S: Socket>(path: impl AsRef<Path>) -> Result<(), TypesError> {
     let path = path.as_ref();
     let wanted = source::print(&catalog::<S>()?);
@@ -59,11 +62,12 @@ pub fn write<S: Socket>(path: impl AsRef<Path>) -> Result<(), TypesError> {
     fs::write(path, wanted).map_err(failed)
 }
 
-/// Asserts that the file has what [`write()`] would write now. Call it in a test. Line ends and a byte order mark do
-/// not count.
+/// Asserts that the file matches what [`write()`] would generate. Call this from a test.
+///
+/// Line endings and a byte order mark are ignored.
 ///
 /// # Panics
-/// If the file is missing or differs. The message shows the first line that differs.
+/// Panics if the file is missing or out of date. The message shows the first line that differs.
 #[track_caller]
 pub fn assert_current<S: Socket>(path: impl AsRef<Path>) {
     let path = path.as_ref();

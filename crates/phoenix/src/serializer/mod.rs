@@ -23,10 +23,7 @@ use crate::message::{Message, Outgoing};
 use crate::reference::Ref;
 use crate::unchecked::UncheckedMessage;
 
-/// Decodes frames of clients and encodes messages to them. It has no state, so all connections share one.
-///
-/// `scratch` is a buffer that saves allocations: pass the same one each time. Formats other than JSON are converted to
-/// JSON there, and the message borrows from it. Its old content is ignored.
+/// Decodes frames from clients and encodes the server's messages.
 ///
 /// ```
 /// use wingbeat_phoenix::{Outgoing, Payload, Serializer, V2Json};
@@ -48,15 +45,20 @@ use crate::unchecked::UncheckedMessage;
 /// assert_eq!(frame, br#"["1","2","room:lobby","phx_reply",{"response":{"a":1},"status":"ok"}]"#);
 /// # Ok::<_, Box<dyn std::error::Error>>(())
 /// ```
+///
+/// A serializer is stateless, so all connections share one.
+///
+/// To avoid allocations, pass the same `scratch` buffer to each call. Formats other than JSON are converted to JSON in
+/// this buffer, and the decoded message borrows from it. Its previous contents are ignored.
 pub trait Serializer: Any + fmt::Debug + Send + Sync {
     /// Reads a text frame.
     ///
     /// # Errors
-    /// The frame is malformed, or this serializer does not support text frames.
+    /// Returns an error if the frame is malformed, or this serializer does not support text frames.
     fn decode_text<'a>(&self, text: &'a str, scratch: &'a mut Vec<u8>) -> Result<Message<'a>, DecodeError>;
 
-    /// Reads a text frame without checking its payload; `None` if the serializer has no such fast path for this frame.
-    /// If the result passes its [`scan`](UncheckedMessage::scan), it must equal the message that
+    /// Reads a text frame without checking its payload, or `None` if the serializer has no such fast path for this
+    /// frame. If the result passes its [`scan`](UncheckedMessage::scan), it must equal the message that
     /// [`decode_text`](Self::decode_text) returns. Default: `None`.
     fn decode_unchecked<'a>(&self, _text: &'a str) -> Option<UncheckedMessage<'a>> {
         None
@@ -65,34 +67,35 @@ pub trait Serializer: Any + fmt::Debug + Send + Sync {
     /// Reads a binary frame.
     ///
     /// # Errors
-    /// The frame is malformed, or this serializer does not support binary frames.
+    /// Returns an error if the frame is malformed, or this serializer does not support binary frames.
     fn decode_binary<'a>(&self, bytes: &'a [u8], scratch: &'a mut Vec<u8>) -> Result<Message<'a>, DecodeError>;
 
     /// Appends the content of one frame. [`is_binary`](Self::is_binary) says whether to send it as text or binary.
     ///
     /// # Errors
-    /// The protocol cannot express the message; [`EncodeError`] says why. Nothing is appended.
+    /// Returns an error if the protocol can't represent the message, in which case nothing is appended. See
+    /// [`EncodeError`].
     fn encode(&self, outgoing: &Outgoing<'_>, output: &mut Vec<u8>) -> Result<(), EncodeError>;
 
-    /// Whether `outgoing` must be sent as a binary frame. Default: only if its payload is bytes (protocol.md, "Binary
-    /// frames").
+    /// Returns whether `outgoing` must be sent as a binary frame. Default: only if its payload is bytes (protocol.md,
+    /// "Binary frames").
     fn is_binary(&self, outgoing: &Outgoing<'_>) -> bool {
         outgoing.has_binary_payload()
     }
 
-    /// Whether [`encode_at`](Self::encode_at) writes a broadcast's position in the history. If not, the server sends
-    /// the position in a separate message, [`events::HISTORY`](crate::events::HISTORY). Default: no.
+    /// Returns whether [`encode_at`](Self::encode_at) writes a broadcast's position in the history. If not, the server
+    /// sends the position in a separate message, [`events::HISTORY`](crate::events::HISTORY). Default: `false`.
     fn carries_position(&self, outgoing: &Outgoing<'_>) -> bool {
         let _ = outgoing;
         false
     }
 
-    /// The same as [`encode`](Self::encode), for a broadcast that has a position in the history of its topic. If
+    /// Like [`encode`](Self::encode), but for a broadcast that has a position in the history of its topic. If
     /// [`carries_position`](Self::carries_position) is true, the position is written instead of the ref. Default:
     /// `encode`.
     ///
     /// # Errors
-    /// The same as [`encode`](Self::encode).
+    /// Returns the same errors as [`encode`](Self::encode).
     fn encode_at(&self, outgoing: &Outgoing<'_>, position: &Ref<'_>, output: &mut Vec<u8>) -> Result<(), EncodeError> {
         let _ = position;
         self.encode(outgoing, output)

@@ -24,17 +24,18 @@ use crate::reference::Ref;
 /// Deepest nesting of arrays and maps in a message from a client.
 const MAX_DEPTH: usize = 128;
 
-/// The array of version 2 in MessagePack. Mount it for the versions `~> 3.0.0`; Phoenix does not define a version for
-/// it.
+/// A serializer that encodes the arrays of protocol version 2 as MessagePack.
+///
+/// Phoenix doesn't define a version number for this format. Mount it with the requirement `~> 3.0.0`.
 ///
 /// - Refs may be any type and are returned unchanged.
-/// - The types `bin` and `ext` are errors, because JSON does not have them, but the whole payload may be `bin`. A
-///   payload of type `str` that is not UTF-8 is read as `bin`. Numbers and booleans as keys of maps become strings. NaN
-///   and infinity become `null`.
-/// - Received arrays and maps may be nested 128 deep, sent ones 127. JSON takes at most about six times as many bytes
-///   as the frame, so the limit on frames also limits it.
+/// - The `bin` and `ext` types are errors, because JSON has no equivalent, but the payload as a whole can be `bin`. A
+///   payload of type `str` that is not UTF-8 is read as `bin`. Numbers and booleans used as map keys become strings.
+///   NaN and infinity become `null`.
+/// - Arrays and maps can be nested 128 levels deep in incoming messages, and 127 in outgoing ones. The converted JSON
+///   is at most about six times as large as the frame, so the frame size limit also bounds it.
 /// - A JSON number of more than 64 bits becomes the nearest float, or an error if it is too large for one. Build
-///   `serde_json` without its feature `arbitrary_precision`, which represents numbers as maps.
+///   `serde_json` without its `arbitrary_precision` feature, which represents numbers as maps.
 #[derive(Clone, Copy, Debug)]
 pub struct Msgpack;
 
@@ -83,7 +84,7 @@ impl Serializer for Msgpack {
         append(output, plain, |output| write::<true>(outgoing, position, output))
     }
 
-    /// Always `true`, because MessagePack is sent only in binary frames.
+    /// Always returns `true`, because MessagePack is sent only in binary frames.
     fn is_binary(&self, _: &Outgoing<'_>) -> bool {
         true
     }

@@ -12,8 +12,9 @@ use crate::message::{Message, Name, Outgoing, events};
 use crate::payload::PayloadRef;
 use crate::reference::Ref;
 
-/// Version 1 of the protocol: JSON objects. It has no binary payloads; a binary frame from a client is read as JSON, as
-/// Phoenix does.
+/// The serializer for protocol version 1, which encodes messages as JSON objects.
+///
+/// This version has no binary payloads. As in Phoenix, a binary frame from a client is parsed as JSON.
 ///
 /// The payload of a push or broadcast may be any JSON, not only an object.
 #[derive(Clone, Copy, Debug)]

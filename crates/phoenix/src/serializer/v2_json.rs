@@ -14,7 +14,7 @@ use crate::payload::{Payload, PayloadRef};
 use crate::reference::Ref;
 use crate::unchecked::UncheckedMessage;
 
-/// Version 2 of the protocol: JSON arrays in text frames, and binary frames for binary payloads.
+/// The serializer for protocol version 2, which uses JSON arrays in text frames, and binary frames for binary payloads.
 #[derive(Clone, Copy, Debug)]
 pub struct V2Json;
 
@@ -35,8 +35,8 @@ impl Serializer for V2Json {
         self.encode_at(outgoing, &Ref::NULL, output)
     }
 
-    /// `true` for JSON payloads, where the position in the history takes the place of the ref. The binary frame of a
-    /// broadcast has no ref that could hold it.
+    /// Returns `true` for JSON payloads, where the position in the history takes the place of the ref. The binary frame
+    /// of a broadcast has no ref that could hold it.
     fn carries_position(&self, outgoing: &Outgoing<'_>) -> bool {
         !outgoing.has_binary_payload()
     }

@@ -1,7 +1,7 @@
-//! The log of a program, on standard error.
+//! A ready-made logger that writes to standard error.
 //!
-//! Wingbeat logs through [`tracing`](https://docs.rs/tracing): nothing is shown until a program installs a subscriber.
-//! [`init`] installs one, for programs that have none of their own.
+//! Wingbeat logs through [`tracing`](https://docs.rs/tracing), so you see no output until your program installs a
+//! subscriber. If you don't have one of your own, call [`init`].
 
 mod fields;
 mod filter;
@@ -34,33 +34,35 @@ enum LogFormat {
     Json,
 }
 
-/// Writes log lines to standard error from now on. Call it first in `main`.
+/// Installs a logger that writes to standard error. Call this at the start of `main`.
 ///
-/// The environment variable `RUST_LOG` selects what is logged: `debug`, or `info,wingbeat_transport=debug`. The default
-/// is `info`. If the variable only names crates, all other crates log their warnings and errors. An invalid directive
-/// is reported in the log, and the others apply. The client libraries of brokers log only with `debug` or `trace`, or
-/// if `RUST_LOG` names them.
+/// If the program has already installed a subscriber, this function does nothing.
 ///
-/// With `WINGBEAT_LOG_FORMAT=json`, each line is a JSON object with `timestamp`, `level`, `target`, `message`, and the
-/// fields of the line and of its spans. The default is `text`.
+/// # Choose what to log
+/// Set the `RUST_LOG` environment variable to a filter such as `debug` or `info,wingbeat_transport=debug`. The default
+/// is `info`. If the filter only names specific crates, all other crates log their warnings and errors. An invalid
+/// directive is reported in the log, and the remaining directives still apply. The brokers' client libraries log only
+/// if the level is `debug` or `trace`, or if `RUST_LOG` names them.
 ///
-/// A separate thread writes the lines, so a slow or broken standard error does not stop the program. Up to 4 MiB wait
-/// for this thread; further lines are dropped and counted. Panic messages take the same way, unless the program has its
-/// own panic hook.
+/// # Choose the format
+/// The default format is `text`, with colors if standard error is a terminal and `NO_COLOR` isn't set. With
+/// `WINGBEAT_LOG_FORMAT=json`, each line is a JSON object that contains `timestamp`, `level`, `target`, `message`, and
+/// the fields of the event and its spans.
 ///
-/// When `main` ends or the program calls [`std::process::exit`], the process waits for up to 0.8 s until the queued
-/// lines are written. On Windows, `exit` does not wait. So there, a thread that logs an error waits for up to 0.1 s
-/// until the line is written.
+/// Line breaks and other control characters in messages, fields and panic messages are escaped, so text from a client
+/// can't forge a log line.
 ///
-/// Line breaks and other control characters are escaped in messages, fields and panic messages, so that a client's text
-/// cannot forge a line.
+/// # Buffering
+/// A separate thread writes the log, so a slow or broken standard error doesn't stall the program. Up to 4 MiB can be
+/// queued for this thread. Above that limit, lines are dropped and counted. Panic messages go through the same queue,
+/// unless the program has its own panic hook.
 ///
-/// Colours are used if standard error is a terminal, unless `NO_COLOR` is set.
-///
-/// If the program has installed another subscriber before, that one stays, and this function does nothing.
+/// When `main` returns or the program calls [`std::process::exit`], the process waits up to 0.8 s for the queued lines
+/// to be written. On Windows, `exit` doesn't wait, so a thread that logs an error instead waits up to 0.1 s for that
+/// line to be written.
 ///
 /// # Panics
-/// The operating system cannot start a thread.
+/// Panics if the operating system can't start a thread.
 pub fn init() {
     let (filter, mut mistakes) = filter::parse(&std::env::var_os("RUST_LOG").unwrap_or_default().to_string_lossy());
     let format = match std::env::var_os("WINGBEAT_LOG_FORMAT").unwrap_or_default().to_string_lossy().trim() {

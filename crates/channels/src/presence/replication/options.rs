@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use crate::times::{PRESENCE_GONE_AFTER, PRESENCE_PERIOD, PRESENCE_SILENT_PERIODS};
 
-/// How nodes exchange their presences, and when a silent node counts as down. All nodes should have the same options.
+/// Options for sharing presence between nodes, and for detecting a node that has crashed.
 ///
-/// The presences of a node that crashes leave after the [down period](Self::with_down_period). A node that shuts down
-/// notifies the other nodes. Only the heartbeats that nodes send each other show that a node is alive, so a short down
-/// period needs more of them. It also causes false alarms if the network or a node pauses for that long: presences then
-/// leave and join again. With [`fast`](Self::fast), a crashed node is detected within seconds.
+/// Use the same options on all nodes.
+///
+/// A node that shuts down notifies the others. If a node crashes, its presences are removed after the [down
+/// period](Self::with_down_period). Nodes rely on heartbeats to tell that another node is alive, so a shorter down
+/// period requires more heartbeats. It also causes false alarms if the network or a node stalls for that long, in which
+/// case presences leave the list and then reappear. To detect a crash within seconds, use [`fast`](Self::fast).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicationOptions {
     pub(crate) broadcast_period: Duration,
@@ -37,15 +39,16 @@ impl Default for ReplicationOptions {
 }
 
 impl ReplicationOptions {
-    /// The defaults.
+    /// Creates the default options.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Sends changes within half a second, and finds a crashed node after 3 s. An idle node then sends the other nodes
-    /// two heartbeats a second for each shard, instead of one in 15 s by default. A node that pauses for 3 s counts as
-    /// down.
+    /// Creates options that send changes within 0.5 s and detect a crashed node after 3 s.
+    ///
+    /// With these options, an idle node sends two heartbeats per second for each shard, instead of one every 15 s. A
+    /// node that stalls for 3 s is treated as down.
     #[must_use]
     pub fn fast() -> Self {
         Self {
@@ -56,41 +59,48 @@ impl ReplicationOptions {
         }
     }
 
-    /// Sets how often a node sends its collected changes to the other nodes. Default: 1.5 s. A node first sends after a
-    /// random delay of up to a quarter of this period, so that nodes that start together do not send together.
+    /// Sets how often a node sends its batched changes to the other nodes, and how often an idle node sends a
+    /// heartbeat.
     ///
-    /// After `max_silent_periods` without a change, the node sends a heartbeat to show that it is alive. Default: 10.
+    /// Default: every 1.5 s, with a heartbeat after 10 periods without a change (`max_silent_periods`).
+    ///
+    /// A node waits a random delay of up to a quarter of the period before its first message, so that nodes that start
+    /// together don't all send at the same time.
     #[must_use]
     pub fn with_broadcast_period(self, broadcast_period: Duration, max_silent_periods: u32) -> Self {
         Self { broadcast_period, max_silent_periods, ..self }
     }
 
-    /// Sets how long a node may send nothing before it counts as down. Default: 30 s. Its presences then leave, and
-    /// join again when it is back.
+    /// Sets how long a node can stay silent before it's treated as down, and before it's forgotten.
     ///
-    /// After a silence of `permdown_period`, the other nodes discard all that they know about the node. Default: 20
-    /// minutes.
+    /// After `down_period`, which defaults to 30 s, the node's presences leave the list. They reappear if the node
+    /// comes back. After `permdown_period`, which defaults to 20 minutes, the other nodes discard everything they know
+    /// about it.
     #[must_use]
     pub fn with_down_period(self, down_period: Duration, permdown_period: Duration) -> Self {
         Self { down_period, permdown_period, ..self }
     }
 
-    /// Sets the number of broadcast periods between a node's requests for the changes that it has missed. Default: 2.
+    /// Sets how often a node requests the changes it has missed, as a number of broadcast periods. Default: 2.
     #[must_use]
     pub fn with_clock_sample_periods(self, clock_sample_periods: u32) -> Self {
         Self { clock_sample_periods, ..self }
     }
 
-    /// Sets how many of the latest leaves of its own presences a node remembers. Default: 10,000. Another node that has
-    /// missed at most this many leaves gets only the changes that it has missed. A node that has missed more gets all
-    /// presences. Phoenix instead keeps three generations of changes, of 100, 1,000 and 10,000.
+    /// Sets how many of its own most recent leaves a node remembers.
+    ///
+    /// Default: 10,000. If another node has missed no more than this many leaves, it receives only the changes it
+    /// missed. Otherwise, it receives all presences. By comparison, Phoenix keeps three generations of 100, 1,000 and
+    /// 10,000 changes.
     #[must_use]
     pub fn with_max_delta_size(self, max_delta_size: usize) -> Self {
         Self { max_delta_size, ..self }
     }
 
-    /// Sets whether a node that shuts down notifies the other nodes, so that its presences leave immediately, or after
-    /// their [linger time](crate::PresenceOptions::with_linger). Default: `true`.
+    /// Sets whether a node notifies the other nodes when it shuts down.
+    ///
+    /// Default: `true`, so its presences are removed immediately, or after their [linger
+    /// time](crate::PresenceOptions::with_linger).
     #[must_use]
     pub fn with_permdown_on_shutdown(self, permdown_on_shutdown: bool) -> Self {
         Self { permdown_on_shutdown, ..self }
@@ -123,7 +133,7 @@ impl ReplicationOptions {
     }
 }
 
-/// The [`ReplicationOptions`] are invalid.
+/// The error returned when [`ReplicationOptions`] are invalid.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReplicationOptionsError {
@@ -138,7 +148,7 @@ pub enum ReplicationOptionsError {
         /// The lowest valid value.
         least: Duration,
     },
-    /// A node without changes would count as down between its heartbeats.
+    /// `down_period` is too short: an idle node would be treated as down between its heartbeats.
     #[error(
         "down_period is {down_period:?}, expected more than broadcast_period x max_silent_periods, {silence:?}: \
          idle nodes say nothing for that long"
@@ -146,7 +156,7 @@ pub enum ReplicationOptionsError {
     DownInSilence {
         /// The configured value.
         down_period: Duration,
-        /// For how long an idle node is silent.
+        /// The interval between an idle node's heartbeats.
         silence: Duration,
     },
     /// `permdown_period` is too short: a silent node would be forgotten before it counts as down.

@@ -6,16 +6,7 @@ use super::leases::{LONG, LeaseHolder, expect_greater};
 use super::{Adapter, TOPIC, random};
 use crate::cluster::Claim;
 
-/// Tests the [leases](Adapter::leases) of an adapter whose broker loses its data. After the loss,
-/// [`begin`](crate::pubsub::Leases::begin) must return a new epoch, earlier leases must be unable to renew or to claim,
-/// and generations must still grow.
-///
-/// `connect(cluster, node)` creates the adapter of one node, as for [`adapter_suite`](super::adapter_suite).
-/// `lose(cluster)` makes the broker lose that cluster's data while its nodes run. It may restart the broker: the nodes
-/// have 20 seconds to reconnect.
-///
-/// Run this once for each kind of loss that begins an epoch. If your broker can lose its epoch but keep the records of
-/// leases, include that case. Only that case tests whether `renew` and `claim` check the epoch of such a record.
+/// Tests an adapter's [leases](Adapter::leases) when the broker loses its data.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -28,8 +19,18 @@ use crate::cluster::Claim;
 /// # }
 /// ```
 ///
+/// After the loss, [`begin`](crate::pubsub::Leases::begin) must return a new epoch, earlier leases must fail to renew
+/// or claim, and generations must keep increasing.
+///
+/// `connect(cluster, node)` creates the adapter for one node, as in [`adapter_suite`](super::adapter_suite).
+/// `lose(cluster)` makes the broker lose that cluster's data while its nodes are running. It can restart the broker, in
+/// which case the nodes have 20 seconds to reconnect.
+///
+/// Run this once for each kind of data loss that starts a new epoch. If your broker can lose its epoch but keep its
+/// lease records, include that case. It's the only one that tests whether `renew` and `claim` check a record's epoch.
+///
 /// # Panics
-/// If the adapter has no leases, or a test fails. The message says what was expected and what came.
+/// Panics if the adapter has no leases, or if a test fails. The message shows what was expected and what was received.
 pub async fn epoch_suite<A: Adapter>(connect: impl AsyncFn(String, String) -> A, lose: impl AsyncFnOnce(String)) {
     let run = random();
     let cluster = format!("suite-{run:08x}-epochs");

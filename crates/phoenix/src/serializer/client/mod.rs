@@ -18,10 +18,7 @@ use crate::error::{DecodeError, EncodeError};
 use crate::incoming::{Incoming, RawPayload};
 use crate::message::{Message, events};
 
-/// Encodes messages of a client and decodes frames of the server. All serializers of this crate implement it, too. The
-/// methods have other names than those of [`Serializer`](super::Serializer), so both traits can be in scope.
-///
-/// `scratch` is a buffer that saves allocations, as for [`Serializer`](super::Serializer).
+/// Encodes a client's messages and decodes the server's frames.
 ///
 /// ```
 /// use wingbeat_phoenix::{ClientSerializer, V2Json};
@@ -32,28 +29,32 @@ use crate::message::{Message, events};
 /// assert_eq!((&*reply.topic, reply.status.as_deref()), ("room:lobby", Some("ok")));
 /// # Ok::<_, wingbeat_phoenix::DecodeError>(())
 /// ```
+///
+/// All serializers in this crate implement both this trait and [`Serializer`](super::Serializer). The two traits use
+/// different method names, so you can import both. The `scratch` buffer avoids allocations in the same way in both.
 pub trait ClientSerializer: Any + fmt::Debug + Send + Sync {
     /// Reads a text frame.
     ///
     /// # Errors
-    /// The frame is malformed, or this serializer does not support text frames. An invalid payload may be an error only
-    /// when the application reads it.
+    /// Returns an error if the frame is malformed, or this serializer does not support text frames. An invalid payload
+    /// may be an error only when the application reads it.
     fn read_text<'a>(&self, text: &'a str, scratch: &'a mut Vec<u8>) -> Result<Incoming<'a>, DecodeError>;
 
     /// Reads a binary frame.
     ///
     /// # Errors
-    /// The frame is malformed, or this serializer does not support binary frames.
+    /// Returns an error if the frame is malformed, or this serializer does not support binary frames.
     fn read_binary<'a>(&self, bytes: &'a [u8], scratch: &'a mut Vec<u8>) -> Result<Incoming<'a>, DecodeError>;
 
     /// Appends the content of one frame. [`writes_binary`](Self::writes_binary) says whether to send it as text or
     /// binary.
     ///
     /// # Errors
-    /// The protocol cannot express the message; [`EncodeError`] says why. Nothing is appended.
+    /// Returns an error if the protocol can't represent the message, in which case nothing is appended. See
+    /// [`EncodeError`].
     fn write(&self, message: &Message<'_>, output: &mut Vec<u8>) -> Result<(), EncodeError>;
 
-    /// Whether `message` must be sent as a binary frame. Default: only if its payload is bytes.
+    /// Returns whether `message` must be sent as a binary frame. Default: only if its payload is bytes.
     fn writes_binary(&self, message: &Message<'_>) -> bool {
         message.payload.is_binary()
     }

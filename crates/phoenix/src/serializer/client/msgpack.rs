@@ -23,7 +23,7 @@ impl ClientSerializer for Msgpack {
         msgpack::write_message(message, output)
     }
 
-    /// Always `true`, because MessagePack is sent only in binary frames.
+    /// Always returns `true`, because MessagePack is sent only in binary frames.
     fn writes_binary(&self, _: &Message<'_>) -> bool {
         true
     }
