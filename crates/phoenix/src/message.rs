@@ -58,13 +58,14 @@ pub mod events {
     /// The topic of heartbeats.
     pub const PHOENIX: &str = "phoenix";
 
-    /// Whether `event` has a meaning for the server or for client libraries. Check this before you broadcast an event
-    /// whose name a client has chosen. Otherwise the client could forge an event of the server, or send the token in
-    /// its `reauth` to all members.
+    /// Returns whether `event` has a special meaning for the server or for client libraries.
+    ///
+    /// Check this before you broadcast an event whose name a client has chosen. Otherwise, the client could forge one
+    /// of the server's events, or you could relay the token in its `reauth` event to all members.
     ///
     /// The reserved events are `disconnect`, `heartbeat`, `reauth`, `presence_state`, `presence_diff`,
     /// `presence_count`, `wingbeat_dropped`, and all that begin with `phx_` or `chan_reply_`. The list grows when the
-    /// protocol gets a new event. The HTTP API refuses the same events.
+    /// protocol gets a new event. The HTTP API rejects the same events.
     ///
     /// ```
     /// use wingbeat_phoenix::events;

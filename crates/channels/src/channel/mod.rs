@@ -118,6 +118,18 @@ use crate::socket::Socket;
 /// - If the callback takes longer, the server cancels it at its `await`, logs a warning, and skips `terminate`.
 ///
 /// In both cases, a drain waits for the channel.
+///
+/// # When the server removes a client
+/// The server removes a client when you call [`disconnect`](crate::EndpointHandle::disconnect) or
+/// [`kick`](crate::EndpointHandle::kick), or when the client's socket or channel expires. The client can't delay its
+/// removal by reading slowly or by closing its connection first.
+///
+/// As soon as the client's node learns of the removal, the affected channels stop handling messages, including any that
+/// are already queued. Joins that are still waiting for a reply fail. The client still receives the messages that were
+/// already queued for it, but no new broadcasts.
+///
+/// A callback that is suspended at an `await` has the same grace period to finish. During that time, it can still
+/// broadcast and call a room.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a channel",
     note = "a channel has a `Socket` type, an `In` type (a serde enum tagged `event`/`payload`, or `RawEvent`), `join` and `handle_in`"

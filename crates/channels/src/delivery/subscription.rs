@@ -41,6 +41,30 @@ pub(crate) type Metadata = Box<dyn Any + Send + Sync>;
 /// If you use another HTTP server, or if a task forwards the broadcasts to the body through a queue, end the response
 /// yourself when [`Workers::closed`](wingbeat_transport::workers::Workers::closed) returns. Otherwise, the response
 /// delays the drain.
+///
+/// # Send only the newest message
+/// This task throttles a busy topic by forwarding only its newest broadcast every 2 seconds. Spawn it on each node. It
+/// uses `local_broadcast` so that clients don't receive a copy from every node.
+///
+/// ```
+/// use std::time::Duration;
+/// use wingbeat_channels::EndpointHandle;
+///
+/// async fn send_newest(endpoint: EndpointHandle) {
+///     let mut feed = endpoint.subscribe("feed");
+///     let mut timer = tokio::time::interval(Duration::from_secs(2));
+///     let mut newest = None;
+///     loop {
+///         tokio::select! {
+///             price = feed.recv() => newest = price.ok(),
+///             _ = timer.tick() => if let Some(price) = newest.take() {
+///                 let payload = price.payload().clone();
+///                 let _ = endpoint.local_broadcast("prices", price.event(), payload);
+///             },
+///         }
+///     }
+/// }
+/// ```
 pub struct Subscription {
     subscribers: Arc<Subscribers>,
     topic: Topic,

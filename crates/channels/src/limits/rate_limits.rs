@@ -4,6 +4,13 @@ use super::rate::Rate;
 
 /// Limits on how often clients can connect, join and push.
 ///
+/// ```
+/// use wingbeat_channels::{MountOptions, Rate, RateLimits};
+///
+/// let limits = RateLimits::new().with_messages(Rate::per_second(100).with_burst(1_000));
+/// let options = MountOptions::new().with_rate_limits(limits);
+/// ```
+///
 /// Set them for all mounts with [`Config::with_rate_limits`](crate::Config::with_rate_limits), or for one mount with
 /// [`MountOptions::with_rate_limits`](crate::MountOptions::with_rate_limits). To limit individual topics and events,
 /// use [`RouteOptions`](crate::RouteOptions).

@@ -19,7 +19,7 @@ pub(super) fn transfer_time(bytes: u64) -> Option<Duration> {
     (seconds > 0).then(|| Duration::from_secs(seconds).min(MAX_TRANSFER_TIME))
 }
 
-/// Options for long polling.
+/// Options for long polling. To enable it, pass them to [`with_longpoll`](crate::MountOptions::with_longpoll).
 ///
 /// All other settings come from the mount's [`MountOptions`](crate::MountOptions).
 ///

@@ -44,6 +44,30 @@
 //!
 //! If you pause tokio's clock, it jumps to the next timer whenever all tasks are idle. A `join` that takes ten seconds,
 //! a timeout and the `refute_` macros then all finish immediately.
+//!
+//! # Test a raw WebSocket handler with a paused clock
+//! An axum WebSocket handler is tested over a real connection, without this module. Each Wingbeat worker thread has its
+//! own tokio runtime, and `start_paused` pauses only the test's clock, so you need to do two things:
+//!
+//! 1. **Run the handler's receive loop on the test's runtime** so that the loop's timers follow the paused clock. In
+//!    the handler, capture `let runtime = tokio::runtime::Handle::current()`. In the `on_upgrade` callback, await
+//!    `runtime.spawn(serve(socket))`, where `serve` is the function that contains your loop.
+//! 2. **Stop the clock from advancing automatically**, and move it forward yourself with `tokio::time::advance`.
+//!    Otherwise, the clock jumps to the next timer whenever the test waits for a worker, and every `timeout` expires
+//!    immediately.
+//!
+//! The clock doesn't jump while a blocking task is running, so this helper starts one:
+//!
+//! ```
+//! /// Keeps the paused clock from jumping until the returned value is dropped.
+//! fn hold_clock() -> std::sync::mpsc::Sender<()> {
+//!     let (hold, held) = std::sync::mpsc::channel();
+//!     tokio::task::spawn_blocking(move || held.recv());
+//!     hold
+//! }
+//! ```
+//!
+//! Wingbeat's own timeouts, such as the idle timeout, still use real time.
 
 mod adapter_suite;
 mod channel;
