@@ -53,8 +53,8 @@ fn unknown_path_message(path: &str) -> String {
     }
     format!(
         "path: expected /socket/websocket, /socket/longpoll, /socket/sse, /wingbeat.js, /ready, /live, or /api/ and \
-         one of broadcast, batch, disconnect, revoke, kick, presence, online and topic; found {shown}. A proxy must \
-         strip its prefix from the path. The API needs WINGBEAT_API_KEY, and with --api-listen it is served only at \
-         that address"
+         one of broadcast, batch, disconnect, revoke, kick, presence, online, topic, user and answers; found {shown}. \
+         A proxy must strip its prefix from the path. The API needs WINGBEAT_API_KEY, and with --api-listen it is \
+         served only at that address"
     )
 }
