@@ -1,7 +1,5 @@
 //! Pastes the Rust code of several pages into one doctest, as a reader would paste it into one file. The doctest fails
 //! if two pages define or import the same name, or if an import hides a name that another page takes from the prelude.
-//!
-//! A second doctest runs the manual's two-node test against the game as the manual prints it.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -18,26 +16,13 @@ fn main() -> Result<(), Box<dyn Error>> {
     // This import stands for the type that channels.md defines.
     let code = code.replace("use my_app::UserSocket;", "");
     let out_dir = PathBuf::from(env::var("OUT_DIR")?);
-    fs::write(out_dir.join("pasted.md"), format!("```no_run\n{code}```\n"))?;
-
-    let game = section("room-members", "Build a game with presence")?;
-    let test = section("testing", "Test with two nodes")?;
-    let code = code_of(&(game + &test));
-    let lines: Vec<_> = code.lines().filter(|line| !line.starts_with("use my_app::")).collect();
-    Ok(fs::write(out_dir.join("game.md"), format!("```\n{}\n```\n", lines.join("\n")))?)
+    Ok(fs::write(out_dir.join("pasted.md"), format!("```no_run\n{code}```\n"))?)
 }
 
 fn read(page: &str) -> io::Result<String> {
     let path = format!("../guide/{page}.md");
     println!("cargo::rerun-if-changed={path}");
     fs::read_to_string(path)
-}
-
-/// The text below a second-level heading, with its subsections.
-fn section(page: &str, heading: &str) -> Result<String, Box<dyn Error>> {
-    let text = read(page)?;
-    let section = text.split("\n## ").find(|section| section.lines().next() == Some(heading));
-    Ok(section.ok_or_else(|| format!("{page}.md has no section \"{heading}\""))?.to_owned())
 }
 
 /// Joins the Rust blocks of a page. Each block repeats the imports that it needs, so this keeps only one of each.

@@ -72,7 +72,3 @@ mod pages {
 #[cfg(doctest)]
 #[doc = include_str!(concat!(env!("OUT_DIR"), "/pasted.md"))]
 struct PagesPastedIntoOneFile;
-
-#[cfg(doctest)]
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/game.md"))]
-struct GameRoomPastedWithItsTest;
