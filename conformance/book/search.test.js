@@ -1,7 +1,7 @@
 // Tests the search of the manual: what it finds, and how a reader uses it.
 
 import assert from "node:assert/strict";
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
 
@@ -24,24 +24,11 @@ async function search(page, query) {
   return page.locator(".results a").evaluateAll((links) => links.map(({ pathname, text }) => ({ pathname, text })));
 }
 
-/** The names of the public setters, read without the code that builds the book. */
+/** The names of the public setters, except those of the internal crates. */
 function setters() {
-  const crates = new URL("../../crates/", import.meta.url);
-  const read = (isWanted) =>
-    readdirSync(crates).flatMap((crate) =>
-      readdirSync(new URL(`${crate}/src`, crates), { recursive: true })
-        .filter(isWanted)
-        .map((path) => readFileSync(new URL(`${crate}/src/${path}`, crates), "utf8")),
-    );
-  const sources = read((path) => path.endsWith(".rs") && path !== "hooks.rs");
-  // The module `hooks` is hidden, and so are the functions that it exports from other files.
-  const exports = read((path) => path === "hooks.rs").flatMap((source) => source.match(/pub use [^;]*/g) ?? []);
-  const hooks = exports.flatMap((statement) => statement.split(/\W/));
-  // The second form is that of the macro `setters!`.
-  const setter = /\/\/\/.*\n((?: *#\[.*\n)*) *(?:pub (?:const )?fn (with_\w+)|fn (with_\w+)\(\w+: .*\);)/g;
-  const found = sources.flatMap((source) => [...source.matchAll(setter)]);
-  const visible = found.filter(([, attributes]) => !attributes.includes("hidden"));
-  return [...new Set(visible.map((match) => match[2] ?? match[3]))].filter((name) => !hooks.includes(name));
+  const listing = readFileSync(new URL("../../docs/internals/public-api.txt", import.meta.url), "utf8");
+  const found = listing.matchAll(/^(?!wingbeat_(?:base|engine|tls):).*::(with_\w+) fn$/gm);
+  return [...new Set(Array.from(found, ([, name]) => name))];
 }
 
 test("a question finds its page among the first three results", async () => {
@@ -113,5 +100,5 @@ test("Enter opens the first result, also in a book on the disk", async () => {
   const page = await open(pathToFileURL(`${FOLDER}/index.html`).href);
   await page.getByRole("searchbox").fill("Drain::with_batches");
   await page.keyboard.press("Enter");
-  await page.locator("dt:target").getByText("Drain::with_batches").waitFor();
+  await page.locator("section:target").getByText("with_batches").waitFor();
 });

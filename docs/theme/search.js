@@ -129,8 +129,7 @@
 
   const parameters = new URLSearchParams(location.search);
   const [query, highlight] = ["search", "highlight"].map((name) => parameters.get(name)?.slice(0, field.maxLength));
-  // The page of API names is too long to mark. Its style marks the entry that the address names.
-  const article = document.querySelector("article:not(:has(dt))");
+  const article = document.querySelector("article");
   if (highlight && article) mark(article, highlight);
   if (query) {
     field.value = query;

@@ -180,8 +180,8 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("documents", Computes, documents::check,
         "references in Markdown files: files, headings, commands, Rust paths; the rules for pages"),
     Step::new("book", Computes, book::check,
-        "the manual builds, with its links and old addresses; its search and its pages in a real browser")
-        .needs(&[PAGES]),
+        "the manual builds, with its API docs, links and old addresses; its search and its pages in a real browser")
+        .needs(&[PAGES, book::GENERATORS]),
     Step::new("projects", Computes, projects::check,
         "new projects outside the checkout, and the tutorial: build, tests, browser")
         .needs(&[PAGES, &[program("curl")]]),

@@ -1,180 +1,103 @@
-//! Lists the names of the public API on one page, so that the search also finds those that the manual does not mention.
-//!
-//! rustdoc would have to compile the workspace, so this module reads the lines of the sources. That is enough, because
-//! rustfmt puts each item at a known indentation, and the lint `unreachable_pub` allows `pub` only on public items.
+//! Adds the API docs of Rust, JavaScript and Python to the book.
 
-use std::collections::BTreeSet;
 use std::fs;
+use std::io;
+use std::path::Path;
 
-use pulldown_cmark::{BrokenLink, Event, Options, Parser, TagEnd};
-
-use crate::html;
+use crate::api_docs::{self, Page};
+use crate::install::Tool;
 use crate::workspace::{Failure, Workspace};
 
-pub(super) const PAGE: &str = "api.html";
+/// The page of the guide that leads to the API docs.
+pub(super) const PAGE: &str = "api-docs.html";
 
-const INTRODUCTION: &str = "<h1 id=\"api-names\">API names</h1>
-<p>This page lists the public names of each crate, with the first paragraph of their docs. For modules, signatures and
-examples, run <code>cargo doc --open -p wingbeat</code> in your project.</p>";
+pub(super) const RUST: &str = "api/rust";
+const JAVASCRIPT: &str = "api/js";
+const PYTHON: &str = "api/python";
 
-/// The words that can stand before the name of an item.
-const KEYWORDS: [&str; 12] =
-    ["pub", "async", "unsafe", "const", "static", "fn", "struct", "enum", "trait", "type", "mod", "macro_rules!"];
+/// The folder with the settings of TypeDoc and pdoc.
+const SETTINGS: &str = "docs/api";
 
-/// The attributes that keep an item out of the API docs.
-const HIDING: [&str; 3] = ["#[doc(hidden)", "#[cfg(test)", "#[deprecated"];
+/// TypeDoc and pdoc.
+pub(crate) const GENERATORS: &[Tool] = &[Tool::Npm(SETTINGS), Tool::Python(SETTINGS)];
 
-/// A type, function, constant or macro, or one of a type's members.
-#[derive(Clone)]
-pub(super) struct Item {
-    library: String,
-    name: String,
-    member: Option<String>,
-    /// The first paragraph of the docs, as HTML.
-    pub(super) summary: String,
+/// Writes the docs of all three languages to `book`. Returns the pages of the Rust libraries that are meant for users.
+pub(super) fn write(workspace: &Workspace, book: &Path) -> Result<Vec<Page>, Failure> {
+    let settings = workspace.root.join(SETTINGS);
+    let mut typedoc = workspace.command(settings.join("node_modules/.bin/typedoc"));
+    workspace.run(typedoc.current_dir(&settings).arg("--out").arg(book.join(JAVASCRIPT)))?;
+    let mut pdoc = workspace.command(settings.join(".venv/bin/python"));
+    workspace.run(pdoc.arg(settings.join("python.py")).arg(book.join(PYTHON)))?;
+    write_rust(workspace, &book.join(RUST))
 }
 
-impl Item {
-    pub(super) fn path(&self) -> String {
-        self.member.as_ref().map_or_else(|| self.name.clone(), |member| format!("{}::{member}", self.name))
-    }
-
-    /// The anchor on the page.
-    pub(super) fn id(&self) -> String {
-        format!("{}::{}", self.library, self.path())
+/// The address of the docs of a module, from the path of its source in the repository.
+pub(super) fn address(source: &str) -> Option<String> {
+    let between = |start, end| source.strip_prefix(start)?.strip_suffix(end);
+    if let Some(folder) = between("crates/", "/src/lib.rs") {
+        let prefix = if folder == "wingbeat" { "" } else { "wingbeat_" };
+        Some(format!("{RUST}/{prefix}{}/index.html", folder.replace('-', "_")))
+    } else if let Some(module) = between("js/", ".js") {
+        Some(format!("{JAVASCRIPT}/modules/{}.html", module.replace('/', "_")))
+    } else {
+        between("python/src/", ".py").map(|module| format!("{PYTHON}/{}.html", module.trim_end_matches("/__init__")))
     }
 }
 
-/// The items of all published libraries. Members follow their type.
-pub(super) fn read(workspace: &Workspace) -> Result<Vec<Item>, Failure> {
-    let (packages, mut items) = (workspace.published_packages()?, Vec::new());
-    for library in packages.iter().flat_map(|package| &package.targets).filter(|target| target.is_lib()) {
-        let folder = library.src_path.parent().expect("a source is in a folder");
-        let root = fs::read_to_string(&library.src_path)?;
-        let is_hidden = |module: &str| root.contains(&format!("#[doc(hidden)]\npub mod {module};"));
-        let mut modules = Vec::new();
-        for path in workspace.quiet().files(&[&format!("{folder}/*.rs")])?.iter().filter(|path| path.exists()) {
-            let module = path.strip_prefix(folder).unwrap_or(path).with_extension("").display().to_string();
-            let module = module.trim_end_matches("/mod").to_owned();
-            if !module.split('/').next().is_some_and(is_hidden) {
-                modules.push((module, fs::read_to_string(path)?));
-            }
-        }
-        // A private module may pass a hook on with `pub use`, which does not make it public.
-        let hooks = fs::read_to_string(folder.join("hooks.rs")).unwrap_or_default();
-        let reexports = hooks.split("pub use ").skip(1).filter_map(|rest| rest.split(';').next());
-        let hooks: BTreeSet<&str> = reexports.flat_map(|code| code.split(is_separator)).collect();
-        items.extend(exported(&library.name, &modules).into_iter().filter(|item| !hooks.contains(item.name.as_str())));
-    }
-    items.sort_by_key(|item| (item.library.clone(), item.name.clone(), item.member.clone()));
-    items.dedup_by_key(|item| item.id());
-    Ok(items)
-}
-
-/// The page with all items, in the frame of the book's page `frame`.
-pub(super) fn page(frame: &str, items: &[Item]) -> String {
-    let mut article = INTRODUCTION.to_owned();
-    for items in items.chunk_by(|one, other| one.library == other.library) {
-        article += &format!("<h2 id=\"{0}\">{0}</h2>\n<dl>\n", items[0].library);
-        for item in items {
-            article += &format!("<dt id=\"{}\">{}</dt><dd>{}</dd>\n", item.id(), item.path(), item.summary);
-        }
-        article += "</dl>\n";
-    }
-    let main = frame.split_once("<article>").and_then(|(_, rest)| rest.split_once("</main>"));
-    let page = frame.replace(main.expect("the theme has an article").0, &format!("{article}</article>"));
-    page.replacen(html::inside(frame, "title"), "API names - Wingbeat", 1)
-}
-
-/// Leaves out the items that only a hidden `pub use` exports, and their members. `modules` has paths and sources.
-fn exported(library: &str, modules: &[(String, String)]) -> Vec<Item> {
-    let names_after = |keywords: &str| -> BTreeSet<&str> {
-        let starts =
-            modules.iter().flat_map(|(_, source)| source.match_indices(keywords).map(|(i, _)| source.split_at(i)));
-        let visible = starts.filter(|(before, _)| !before.ends_with("#[doc(hidden)]"));
-        visible.filter_map(|(_, rest)| rest.split(';').next()).flat_map(|code| code.split(is_separator)).collect()
-    };
-    let (mut names, public_modules) = (names_after("\npub use "), names_after("\npub mod "));
-    let items: Vec<Vec<Item>> = modules.iter().map(|(_, source)| parse(library, source)).collect();
-    for ((module, source), items) in modules.iter().zip(&items) {
-        let is_public = module == "lib" || module.split('/').all(|name| public_modules.contains(name));
-        let types = items.iter().filter(|item| item.member.is_none()).map(|item| item.name.as_str());
-        names.extend(types.filter(|name| is_public || source.contains(&format!("macro_rules! {name} "))));
-    }
-    items.iter().flatten().filter(|item| names.contains(item.name.as_str())).cloned().collect()
-}
-
-/// The documented public items of one file.
-fn parse(library: &str, source: &str) -> Vec<Item> {
-    let (mut items, mut docs, mut attributes) = (Vec::new(), String::new(), String::new());
-    // The line that opened the block around the current line, unless that block is hidden.
-    let mut block = "";
-    for line in source.lines() {
-        let code = line.trim_start();
-        if let Some(doc) = code.strip_prefix("///") {
-            docs.extend([doc, "\n"]);
-        } else if code.starts_with("#[") || !(attributes.is_empty() || attributes.ends_with(']')) {
-            attributes += code;
-        } else if !code.starts_with("//") && !["where", "{", ""].contains(&line) {
-            let is_hidden = HIDING.iter().any(|attribute| attributes.contains(attribute));
-            let path = if line == code {
-                block = if is_hidden { "" } else { line };
-                let is_public = code.starts_with("pub ") || attributes.contains("#[macro_export]");
-                (is_public && !code.starts_with("pub use ")).then(|| (name(code), None))
-            } else {
-                owner(block, code).map(|owner| (owner, Some(name(code).to_owned())))
-            };
-            if let Some((name, member)) = path.filter(|_| !is_hidden && !docs.is_empty()) {
-                items.push(Item {
-                    library: library.to_owned(),
-                    name: name.to_owned(),
-                    member,
-                    summary: summary(&docs),
-                });
-            }
-            docs.clear();
-            attributes.clear();
+/// Copies the output of rustdoc for the published libraries. The pages of the internal ones stay, because some public
+/// signatures link to them, but nothing lists them.
+fn write_rust(workspace: &Workspace, folder: &Path) -> Result<Vec<Page>, Failure> {
+    let mut pages = api_docs::read(workspace)?;
+    let docs = workspace.target.join("doc");
+    let (mut published, mut listed) = (Vec::new(), Vec::new());
+    for package in workspace.published_packages()? {
+        let libraries = package.targets.iter().filter(|target| target.is_lib()).map(|target| target.name.clone());
+        published.extend(libraries.clone());
+        if !package.description.is_some_and(|text| text.starts_with("Internal")) {
+            listed.extend(libraries);
         }
     }
-    items
-}
-
-/// The name of the type or module, if `code` is a public member of the `block`.
-fn owner<'b>(block: &'b str, code: &str) -> Option<&'b str> {
-    // A function without a body in an `impl` is an argument of the macro `setters!`.
-    let is_public = code.starts_with("pub ") || (code.starts_with("fn ") && code.ends_with(';'));
-    if let Some(header) = block.strip_prefix("impl").filter(|header| !header.contains(" for ")) {
-        let mut depth = 0;
-        let is_after_generics = |char| {
-            depth += i32::from(char == '<') - i32::from(char == '>');
-            depth == 0 && char == ' '
-        };
-        return header.split_once(is_after_generics).filter(|_| is_public).map(|(_, rest)| name(rest));
+    for entry in fs::read_dir(&docs)? {
+        let name = entry?.file_name().display().to_string();
+        let is_shared = name != "src" && !docs.join(&name).join("index.html").exists();
+        if is_shared {
+            copy(&docs.join(&name), &folder.join(&name))?;
+        }
     }
-    let has_only_public_members = block.starts_with("pub enum ") || block.starts_with("pub trait ");
-    (has_only_public_members || (block.starts_with("pub ") && is_public)).then(|| name(block))
+    for part in published.iter().flat_map(|name| [name.clone(), format!("src/{name}")]) {
+        copy(&docs.join(&part), &folder.join(&part))?;
+    }
+    for entry in fs::read_dir(folder.join("static.files"))? {
+        let file = entry?.path();
+        if file.extension().is_some_and(|extension| extension == "css") {
+            fs::write(&file, fs::read_to_string(&file)? + &style_that_lists_only(&listed))?;
+        }
+    }
+    pages.retain(|page| listed.iter().any(|name| page.path.split("::").next() == Some(name)));
+    Ok(pages)
 }
 
-fn name(code: &str) -> &str {
-    let word = code.split(' ').find(|word| !KEYWORDS.contains(word)).unwrap_or_default();
-    word.split(is_separator).next().unwrap_or_default()
+/// rustdoc's search and its lists of crates cover the whole workspace, and only a nightly rustdoc can write them again
+/// for some of the crates. So a style hides the other entries.
+fn style_that_lists_only(crates: &[String]) -> String {
+    let any = |selector: fn(&String) -> String| Vec::from_iter(crates.iter().map(selector)).join(",");
+    let (links, options) = (any(|name| format!("[href*='/{name}/']")), any(|name| format!("[value='{name}']")));
+    format!(
+        "\n:is(.search-results, ul.crate) a:not({links}), #crate-search option:not(:first-child, {options}) \
+         {{ display: none !important; }}\n"
+    )
 }
 
-fn is_separator(char: char) -> bool {
-    !char.is_alphanumeric() && char != '_'
-}
-
-/// The first paragraph as HTML. Links become plain text, because only rustdoc knows their targets.
-fn summary(docs: &str) -> String {
-    let any_target = |_: BrokenLink<'_>| Some(("".into(), "".into()));
-    let events = Parser::new_with_broken_link_callback(docs, Options::empty(), Some(any_target));
-    let to_html = |event| match event {
-        Event::Text(text) => html::escape(&text),
-        Event::Code(code) => format!("<code>{}</code>", html::escape(&code)),
-        Event::SoftBreak => " ".to_owned(),
-        _ => String::new(),
-    };
-    events.take_while(|event| *event != Event::End(TagEnd::Paragraph)).map(to_html).collect()
+/// Copies a file, or a folder with all that is in it.
+fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    if from.is_dir() {
+        return fs::read_dir(from)?.try_for_each(|entry| {
+            let name = entry?.file_name();
+            copy(&from.join(&name), &to.join(&name))
+        });
+    }
+    fs::create_dir_all(to.parent().expect("the copy is in a folder"))?;
+    fs::copy(from, to).map(drop)
 }
 
 #[cfg(test)]
@@ -182,41 +105,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_documented_public_items_are_listed() {
+    fn the_source_of_a_module_leads_to_its_docs() {
         for (source, expected) in [
-            (
-                "/// A.\n#[derive(\n    Debug,\n)]\npub struct A<T> {\n    /// B.\n    pub b: T,\n    /// C.\n    c: T,",
-                "A A::b",
-            ),
-            ("/// A.\npub enum A {\n    /// B.\n    B(u8),\n}\n/// C.\npub const fn c() {}", "A A::B c"),
-            ("/// A.\npub trait A: Send {\n    /// B.\n    async fn b() {}", "A A::b"),
-            ("impl<T: Into<u8>, U> A<T, U>\nwhere\n    U: Send,\n{\n    /// B.\n    pub fn b() {}", "A::b"),
-            (
-                "impl A {\n    /// B.\n    fn b() {}\n    setters! {\n        /// C.\n        fn with_c(c: u8);",
-                "A::with_c",
-            ),
-            ("/// A.\n#[macro_export]\nmacro_rules! a {", "a"),
-            ("/// A.\npub(crate) enum A {\n    /// B.\n    B,", ""),
-            ("#[doc(hidden)]\nimpl A {\n    /// B.\n    pub fn b() {}", ""),
-            ("impl A {\n    /// B.\n    #[deprecated(\n        note = \"c\"\n    )]\n    pub fn b() {}", ""),
+            ("crates/wingbeat/src/lib.rs", Some("api/rust/wingbeat/index.html")),
+            ("crates/channels-client/src/lib.rs", Some("api/rust/wingbeat_channels_client/index.html")),
+            ("js/backend/testing.js", Some("api/js/modules/backend_testing.html")),
+            ("python/src/wingbeat/__init__.py", Some("api/python/wingbeat.html")),
+            ("python/src/wingbeat/testing.py", Some("api/python/wingbeat/testing.html")),
+            ("docs/openapi.yaml", None),
         ] {
-            assert_eq!(Vec::from_iter(parse("a", source).iter().map(Item::path)).join(" "), expected, "{source}");
+            assert_eq!(address(source).as_deref(), expected);
         }
-    }
-
-    #[test]
-    fn items_need_a_public_module_or_a_visible_export() {
-        let root = "mod a;\npub mod b;\npub use a::{\n    A,\n};\n#[doc(hidden)]\npub use a::Hidden;";
-        let private =
-            "/// A.\npub struct A;\n/// H.\npub struct Hidden;\nimpl Hidden {\n    /// N.\n    pub fn new() {}";
-        let modules = [("lib", root), ("a", private), ("b", "/// B.\npub fn b() {}")];
-        let modules = modules.map(|(module, source)| (module.to_owned(), source.to_owned()));
-        assert_eq!(Vec::from_iter(exported("a", &modules).iter().map(Item::path)), ["A", "b"]);
-    }
-
-    #[test]
-    fn a_summary_is_the_first_paragraph_without_links() {
-        let docs = " Sets [`Vec<u8>`] and\n [more](crate::More).\n\n Details.\n";
-        assert_eq!(summary(docs), "Sets <code>Vec&lt;u8&gt;</code> and more.");
     }
 }

@@ -1,7 +1,8 @@
-//! Builds the pages of `docs/guide` into a book in `target/book`, checks it, and serves it.
+//! Builds the pages of `docs/guide` and the API docs into a book in `target/book`, checks it, and serves it.
 
 mod api;
 mod links;
+mod names;
 mod search;
 mod sources;
 
@@ -12,6 +13,7 @@ use std::path::PathBuf;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 use crate::{conformance, install};
+pub(crate) use api::GENERATORS;
 
 /// The theme, the search and the fixes of links depend on the HTML that this version writes.
 const MDBOOK_VERSION: &str = "0.5.2";
@@ -33,6 +35,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
 /// Builds the book and checks its links; each page counts as one test. Links to other files of the repository lead to
 /// `source_url`, or else to copies in the book.
 pub(crate) fn build(workspace: &Workspace, source_url: Option<&str>) -> Result<Tally, Failure> {
+    install::tools(workspace, GENERATORS)?;
     let folder = folder(workspace);
     let mut mdbook = workspace.command(mdbook(workspace)?);
     mdbook.args(["build", "docs", "--dest-dir"]).arg(&folder).env("MDBOOK_LOG", "warn");
@@ -44,12 +47,17 @@ pub(crate) fn build(workspace: &Workspace, source_url: Option<&str>) -> Result<T
 
     // Only mdBook's own theme uses this page.
     fs::remove_file(folder.join("toc.html"))?;
+    let names = names::of(&api::write(workspace, &folder)?);
     let mut pages = BTreeMap::new();
     let mut redirects = BTreeMap::new();
     for entry in fs::read_dir(&folder)? {
         let name = entry?.file_name().display().to_string();
         if name.ends_with(".html") {
-            let html = sources::fix_links(workspace, &fs::read_to_string(folder.join(&name))?, source_url, &folder)?;
+            let mut html = fs::read_to_string(folder.join(&name))?;
+            if name == api::PAGE {
+                html = sources::link_to_api_docs(&html);
+            }
+            let html = names::link(&sources::fix_links(workspace, &html, source_url, &folder)?, &names);
             if html.contains("<article>") {
                 pages.insert(name, html);
             } else {
@@ -57,16 +65,16 @@ pub(crate) fn build(workspace: &Workspace, source_url: Option<&str>) -> Result<T
             }
         }
     }
-    let items = api::read(workspace)?;
-    search::write(workspace, &pages, &items, &folder)?;
-    pages.insert(api::PAGE.to_owned(), api::page(&pages["index.html"], &items));
+    search::write(workspace, &pages, &names, &folder)?;
     for (name, html) in &pages {
         fs::write(folder.join(name), html)?;
     }
 
     // A redirect has a link to its target, so the same check covers it.
     pages.extend(redirects);
-    let faults = links::faults(&pages, |file| folder.join(file).is_file());
+    let faults = links::faults(&pages, |file| {
+        fs::read(folder.join(file)).ok().map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+    });
     if faults.is_empty() { Ok(Tally::passed(pages.len() as u64)) } else { Err(Failure(faults.join("\n"))) }
 }
 

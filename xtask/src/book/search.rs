@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use super::api::{self, Item};
+use super::names::Name;
 use crate::html;
 use crate::workspace::{Failure, Workspace};
 
@@ -15,13 +15,13 @@ type Section = [String; 3];
 pub(super) fn write(
     workspace: &Workspace,
     pages: &BTreeMap<String, String>,
-    items: &[Item],
+    names: &[Name],
     book: &Path,
 ) -> Result<(), Failure> {
     let links: Vec<[String; 2]> = pages.values().flat_map(|page| links(page)).collect();
     let pages: Vec<Vec<Section>> = pages.iter().map(|(name, page)| sections(name, page)).collect();
-    let section = |item: &Item| [format!("{}#{}", api::PAGE, item.id()), item.path(), html::text(&item.summary)];
-    let items: Vec<Section> = items.iter().map(section).collect();
+    let section = |name: &Name| [&name.address, &name.title, &name.summary].map(String::clone);
+    let items: Vec<Section> = names.iter().map(section).collect();
     let synonyms = fs::read_to_string(workspace.root.join("docs/theme/synonyms.txt"))?;
     // The debug format of strings and lists is valid JavaScript.
     let fields = format!("pages: {pages:?}, items: {items:?}, links: {links:?}, synonyms: {synonyms:?}");

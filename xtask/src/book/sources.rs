@@ -4,6 +4,7 @@
 use std::fs;
 use std::path::Path;
 
+use super::api;
 use crate::documents::{GUIDE, anchors, resolve};
 use crate::html;
 use crate::workspace::{Failure, Workspace};
@@ -30,6 +31,13 @@ pub(super) fn fix_links(
         fixed = fixed.replace(&format!("<a href=\"{link}\""), &format!("<a href=\"{target}\""));
     }
     Ok(fixed)
+}
+
+/// Returns the page with links to the API docs of modules, in place of links to their sources. A code host has only
+/// the sources.
+pub(super) fn link_to_api_docs(page: &str) -> String {
+    let docs = html::attributes(page, "href").filter_map(|link| Some((link, api::address(&resolve(GUIDE, link)?)?)));
+    docs.fold(page.to_owned(), |page, (link, docs)| page.replace(&format!("\"{link}\""), &format!("\"{docs}\"")))
 }
 
 /// The path in the repository that a link means. mdBook has changed each `.md` to `.html`.
@@ -72,6 +80,12 @@ mod tests {
     #[test]
     fn the_copy_of_a_heading_has_its_anchor() {
         assert_eq!(escape_with_anchors("a < b\n\n## Two words"), "a &lt; b\n\n<a id=\"two-words\"></a>## Two words");
+    }
+
+    #[test]
+    fn only_links_to_modules_lead_to_api_docs() {
+        let page = link_to_api_docs(r#"<a href="../../js/react.js"><a href="../openapi.yaml">"#);
+        assert_eq!(page, r#"<a href="api/js/modules/react.html"><a href="../openapi.yaml">"#);
     }
 
     #[test]
