@@ -30,9 +30,10 @@ pub struct Config {
     /// The transport's settings, such as addresses, threads and limits.
     ///
     /// These have the transport's defaults, except that the
-    /// [limit per address](transport::Config::with_max_connections_per_address) is 10,000 connections, or one-hundredth
-    /// of the total. Private addresses are [exempt](transport::Config::with_private_addresses_exempt) from this limit,
-    /// because they usually belong to a proxy that hasn't been configured as trusted.
+    /// [limit per address](transport::Config::with_max_connections_per_address) is 10,000 connections, which is
+    /// one-hundredth of the default total. Private addresses are
+    /// [exempt](transport::Config::with_private_addresses_exempt) from this limit, because they usually belong to a
+    /// proxy that hasn't been configured as trusted.
     pub transport: transport::Config,
     pub(crate) rate_limits: RateLimits,
     pub(crate) secret_key_base: Option<String>,

@@ -265,7 +265,7 @@ impl EndpointHandle {
         self.broadcast(topic, &event.event, event.payload)
     }
 
-    /// Like [`broadcast`](Self::broadcast), but waits until the broker has stored the message.
+    /// Like [`broadcast`](Self::broadcast), but waits until the broker has stored the message in the topic's history.
     ///
     /// ```
     /// # use serde_json::json;
@@ -279,6 +279,8 @@ impl EndpointHandle {
     /// Use this method for topics with [history](crate::Endpoint::with_history) when you run several nodes. `broadcast`
     /// returns before the message reaches the broker's shared log, so the message can still be lost if the node
     /// crashes.
+    ///
+    /// If no history stores the event, or the endpoint has no adapter, this method doesn't wait for anything.
     ///
     /// # Errors
     /// Returns the same errors as [`broadcast`](Self::broadcast), or [`BroadcastError::Unconfirmed`] if the broker

@@ -27,7 +27,7 @@ use format::StructFields;
 /// Jason library would produce, with dates, times and decimals as strings. It drops a broadcast in any of these cases:
 ///
 /// - The payload is neither a map nor `{:binary, bytes}`.
-/// - The payload is larger than 1 MiB.
+/// - The payload exceeds the [size limit for a broadcast](crate::Redis::with_max_envelope_bytes), 1 MiB by default.
 /// - A value is a tuple, a pid or invalid UTF-8.
 /// - A map has a key that isn't an atom, a string, a number, a date or a time of day.
 /// - The payload contains a struct you haven't [declared](Self::with_struct).
