@@ -110,8 +110,6 @@ impl Payload {
     ///
     /// # Errors
     /// Returns [`EncodeError::NotAnObject`] for any other JSON value.
-    ///
-    /// [`EncodeError::NotAnObject`]: it is any other JSON.
     pub fn require_object(&self) -> Result<(), EncodeError> {
         match self.as_json() {
             Some(json) if !json.starts_with('{') => Err(EncodeError::NotAnObject(shorten(json).into())),

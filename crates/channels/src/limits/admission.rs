@@ -34,8 +34,6 @@ pub enum Limit {
     /// [`RouteOptions::with_event_rate_limit`](crate::RouteOptions::with_event_rate_limit).
     Event,
     /// The rate of rejected messages, set by [`RateLimits::with_refusals`]. Exceeding it closes the connection.
-    ///
-    /// [`RateLimits::with_refusals`]: the connection is closed.
     Refusals,
 }
 

@@ -96,7 +96,8 @@ impl PresenceOptions {
     /// Creates options that send clients only the number of presences.
     ///
     /// Clients receive a `presence_count` event with `{"keys": n, "metas": m}` whenever the count changes. Use this for
-    /// topics that have too many members for a full list.
+    /// topics that have too many members for a full list. Because every member receives the list, 5,000 users generate
+    /// more than 2 GB of traffic, even with small metas.
     #[must_use]
     pub fn count_only() -> Self {
         Self { mode: PresenceMode::CountOnly, ..Self::default() }

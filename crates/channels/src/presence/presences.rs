@@ -89,6 +89,9 @@ impl Presences {
     /// Call this in [`Presence::fetch`](super::Presence::fetch). The field replaces any existing field with the same
     /// name.
     ///
+    /// Some third-party Phoenix clients can't read a list with extra fields. JavaPhoenixClient gets stuck in a
+    /// reconnect loop, and SwiftPhoenixClient ignores the list.
+    ///
     /// # Panics
     /// Panics if `name` is `metas`, or if a value can't be serialized. If this happens in `fetch`, clients receive none
     /// of the data that `fetch` added.

@@ -274,8 +274,6 @@ impl DeflateConfig {
     ///
     /// Returns [`ResponseError::Deflate`] if a parameter is unknown, repeated, out of range or inconsistent with the
     /// offer. You must then fail the connection (RFC 7692 §5.1, §7.1).
-    ///
-    /// [`ResponseError::Deflate`]: a parameter is unknown, repeated, out of range, or not what was offered. The
     pub fn check_answer(&self, answer: &Extension<'_>) -> Result<DeflateParams, ResponseError> {
         self.params_of(answer).ok_or(ResponseError::Deflate)
     }

@@ -85,8 +85,6 @@ impl UpgradeRequest {
     ///
     /// Returns [`HandshakeError::SubprotocolNotOffered`] if the client didn't offer `subprotocol`, because the client
     /// would have to fail the connection (§4.1).
-    ///
-    /// [`HandshakeError::SubprotocolNotOffered`]: the client would have to fail the connection (§4.1).
     pub fn accept(self, subprotocol: Option<&str>) -> Result<Response<()>, HandshakeError> {
         self.accept_with(subprotocol, &[])
     }
