@@ -233,6 +233,8 @@ export class BaseApi {
    * | An `AbortError`, or the timeout of an `AbortSignal` | `failed` | `cancelled` | rejects with it |
    * | `close` | `failed` | `cancelled` | rejects with a `WingbeatError` |
    *
+   * If the worker is killed, pages see the answer as `failed` with the reason `lost` after 60 seconds.
+   *
    * If `onEnd` throws, the call rejects with that error, and an answer that would have been `ok` fails. If the ticket's
    * answer is already stopped, complete or superseded, the call returns that ending without reading `chunks` or calling
    * `onEnd`.
@@ -260,7 +262,8 @@ export class BaseApi {
    *   answer in that topic.
    * @param {Chunks | ((signal: AbortSignal) => Chunks | null | Promise<Chunks | null>)} chunks Strings or UTF-8 bytes,
    *   or a function that takes an `AbortSignal` and returns them.
-   * @param {{ onEnd?: (ending: Ending) => unknown }} [options]
+   * @param {{ onEnd?: (ending: Ending) => unknown }} [options] `onEnd` is skipped if `chunks` was never read, or if a
+   *   retry has replaced this attempt.
    * @returns {Promise<Ending>}
    */
   stream(ticket, chunks, options = {}) {

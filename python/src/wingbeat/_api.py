@@ -164,6 +164,7 @@ class Api:
         - If the iterator raises an exception, the answer is `failed` and the call raises that exception. The reason is
           that of an `AnswerFailed`, `cancelled` for a cancellation, or `error` for anything else.
         - After `close`, it's `failed`, with the reason `cancelled`, and the call raises `WingbeatError`.
+        - If the worker is killed, pages see the answer as `failed` with the reason `lost` after 60 seconds.
 
         If the ticket's answer is already stopped, complete or superseded, the call returns that ending without reading
         the iterator or calling `on_end`.
@@ -187,7 +188,8 @@ class Api:
                 in that topic.
             chunks: Strings or UTF-8 bytes. A character can be split across chunks. Invalid text becomes U+FFFD.
             on_end: Receives the ending before pages do, so store the answer here. If it raises an exception, the call
-                raises it too, and an answer that would have been `ok` fails.
+                raises it too, and an answer that would have been `ok` fails. It's skipped if the iterator never
+                started, or if a retry has replaced this attempt.
 
         Raises:
             WingbeatError: The `Api` was closed, or some text couldn't be delivered. Text is lost if the server rejects
