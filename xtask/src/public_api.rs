@@ -8,17 +8,6 @@ use crate::workspace::{Failure, Workspace};
 
 const LISTING: &str = "docs/internals/public-api.txt";
 
-/// The sections at the end of an item's page whose members belong to other items.
-const FOREIGN_SECTIONS: [&str; 7] = [
-    "aliased-type",
-    "deref-methods",
-    "trait-implementations",
-    "synthetic-implementations",
-    "blanket-implementations",
-    "foreign-impls",
-    "implementors",
-];
-
 /// Writes the listing.
 pub(crate) fn renew(workspace: &Workspace) -> Result<(), Failure> {
     let text: String = lines(&api_docs::read(workspace)?).iter().flat_map(|line| [line, "\n"]).collect();
@@ -50,10 +39,9 @@ fn lines(pages: &[Page]) -> BTreeSet<String> {
     let mut lines = BTreeSet::new();
     let mut listed = BTreeSet::new();
     for page in pages {
-        let Page { kind, path, html } = page;
+        let Page { kind, path, .. } = page;
         lines.insert(format!("{path} {kind}"));
-        let end = FOREIGN_SECTIONS.iter().filter_map(|section| html.find(&format!(" id=\"{section}"))).min();
-        let members = BTreeSet::from_iter(api_docs::members(&html[..end.unwrap_or(html.len())]));
+        let members = BTreeSet::from_iter(api_docs::members(page.own_html()));
         if listed.insert((path.rsplit("::").next(), members.clone())) {
             lines.extend(members.iter().map(|(kind, name)| format!("{path}::{name} {kind}")));
         }

@@ -61,8 +61,9 @@ impl Delays {
         Self { source: DelaySource::Table(Cow::Owned(delays.into())), jitter: 0.5 }
     }
 
-    /// Calls `delay` with the number of each attempt, starting at 1. Adds no jitter unless you call
-    /// [`with_jitter`](Self::with_jitter).
+    /// Creates delays from a function that takes the attempt number, starting at 1, and returns how long to wait.
+    ///
+    /// These delays have no jitter unless you call [`with_jitter`](Self::with_jitter).
     #[must_use]
     pub fn from_fn(delay: impl Fn(u32) -> Duration + Send + Sync + 'static) -> Self {
         Self { source: DelaySource::Attempt(Arc::new(delay)), jitter: 0.0 }

@@ -48,7 +48,7 @@ impl From<VerifyError> for Refusal {
     }
 }
 
-/// The kinds of refusals. Text from a token is shortened and escaped, because anybody can write it.
+/// The reason why a token was rejected. Text that it quotes from the token is untrusted, so it's shortened and escaped.
 #[derive(Clone, Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "the texts describe the variants")]
 pub enum Cause {

@@ -464,7 +464,8 @@ impl<C: Channel> Context<C> {
         self.broadcast_except(None, event, payload)
     }
 
-    /// Like [`try_broadcast`](Self::try_broadcast), but also waits until the message can no longer be lost.
+    /// Like [`try_broadcast`](Self::try_broadcast), but also waits until the broker has stored the message.
+    /// It only waits if the topic has a history and the endpoint has an adapter.
     ///
     /// See [`EndpointHandle::broadcast_confirmed`] for details.
     ///

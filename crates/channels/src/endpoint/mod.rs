@@ -339,7 +339,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self
     }
 
-    /// Adds a check that must return `true` once before the node becomes [ready](EndpointHandle::is_ready).
+    /// Adds a startup check. The node isn't [ready](EndpointHandle::is_ready) until the check has returned `true`.
     ///
     /// ```
     /// # use wingbeat_channels::*;

@@ -118,7 +118,7 @@ impl Listener {
         self
     }
 
-    /// Serves the mounts at and below `path`, such as `/api`, only on listeners that have this option.
+    /// Reserves `path`, such as `/api`, and everything below it for the listeners that have this option.
     ///
     /// On other listeners, these requests go to your HTTP service, like requests for any path without a mount.
     #[must_use]
