@@ -1,19 +1,35 @@
 export type Claims = import("./testing/rules.js").Claims;
 /** @typedef {import("./testing/rules.js").Claims} Claims */
 /**
- * Plays the standalone server, your backend and the other users. It has no timers. Each member first handles what the
- * page has sent so far, and returns when the page's handlers have run.
+ * An in-memory server for a page's tests, which plays the standalone server, your backend and the other users.
+ *
+ * ```js
+ * const server = new FakeServer();
+ * const socket = new Socket("ws://test/socket", server.socketOptions({ sub: "7" }));
+ * socket.connect();
+ * socket.channel("inbox:7").join();
+ * await server.joined("inbox:7");
+ * server.broadcast("inbox:7", "notification", { text: "Hello" });
+ * ```
+ *
+ * The fake uses no timers. Each method first handles whatever the page has sent so far, and the page's handlers have
+ * run by the time it returns.
  */
 export declare class FakeServer {
     #private;
-    /** @param {{history?: string[]}} [options] `history` has the patterns of the topics with history, as `--history` does */
+    /**
+     * Creates a server. Use a new one for each test.
+     * @param {{history?: string[]}} [options] `history` lists the patterns of the topics that have history, like the
+     *   `--history` option.
+     */
     constructor({ history }?: {
         history?: string[];
     });
     /**
-     * Returns the options with which a `Socket` connects to this server, and reconnects without a delay. They replace the
-     * page's `authToken`, so the page needs no backend.
-     * @param {Claims} claims those of the user's token; without `topics`, the user has all permissions in all topics
+     * Returns the options that connect a `Socket` to this server. They remove the reconnect delay and replace the page's
+     * `authToken`, so the page needs no backend.
+     * @param {Claims} claims The claims of the user's token. Without `topics`, the user has every permission in every
+     *   topic.
      * @returns {import("./wingbeat.js").SocketOptions}
      */
     socketOptions(claims: Claims): import("./wingbeat.js").SocketOptions;
@@ -40,16 +56,16 @@ export declare class FakeServer {
      */
     setPresence(topic: string, user: string, meta: object | null): void;
     /**
-     * Loses a topic's history. Its members get a gap, and so do clients that were in it and return.
+     * Discards a topic's history. Its members get a gap immediately, and disconnected members get one when they return.
      * @param {string} topic
      */
     gap(topic: string): void;
     /** Drops all connections. Clients can't connect again until `reconnect`. */
     disconnect(): void;
-    /** Lets clients connect again. A client does so from a timer, so wait for it with `joined`. */
+    /** Lets clients connect again. Clients reconnect from a timer, so use `joined` to wait for them. */
     reconnect(): void;
     /**
-     * Resolves when a client is in the topic and has got all messages so far.
+     * Returns a promise that resolves when a client is in the topic and has received all messages so far.
      * @param {string} topic
      * @returns {Promise<void>}
      */

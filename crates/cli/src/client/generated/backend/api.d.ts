@@ -1,6 +1,7 @@
 export type ApiOptions = {
     /**
-     * covers a whole call, from when its turn comes; default 5,000, at most 60,000
+     * How many milliseconds a whole call may take, including its retries. The default is
+     * 5,000, and the maximum is 60,000.
      */
     timeoutMs?: number;
 };
@@ -22,7 +23,7 @@ export type Presences = Record<string, {
 }>;
 export type TopicInfo = {
     /**
-     * the joined clients on all nodes
+     * The number of joined clients on all nodes.
      */
     members: number;
     history: {
@@ -33,7 +34,7 @@ export type TopicInfo = {
         max_age_ms: number;
     } | null;
     /**
-     * the nodes whose members are not counted
+     * The nodes that didn't respond, whose members aren't counted.
      */
     unanswered?: string[];
 };
@@ -41,36 +42,38 @@ export type UserConnection = {
     node: string;
     transport: "websocket" | "longpoll" | "sse";
     /**
-     * in seconds since 1970
+     * When the client connected, in Unix seconds.
      */
     connected_at: number;
     /**
-     * when the token expires, in seconds since 1970
+     * When the token expires, in Unix seconds.
      */
     expires_at: number | null;
     /**
-     * the bytes that the server has not yet been able to send
+     * The number of bytes that the server hasn't been able to send yet.
      */
     waiting_bytes: number;
     /**
-     * the joined topics
+     * The topics that the client has joined.
      */
     topics: string[];
 };
 export type UserInfo = {
     connections: UserConnection[];
     /**
-     * set if connections or topics were left out, because the answer would be too large
+     * Set if connections or topics were omitted because the response would be too large.
      */
     truncated?: true;
     /**
-     * the nodes whose connections are missing
+     * The nodes that didn't respond, whose connections are missing.
      */
     unanswered?: string[];
 };
 /**
+ * The options of an `Api`.
  * @typedef {object} ApiOptions
- * @property {number} [timeoutMs] covers a whole call, from when its turn comes; default 5,000, at most 60,000
+ * @property {number} [timeoutMs] How many milliseconds a whole call may take, including its retries. The default is
+ *   5,000, and the maximum is 60,000.
  */
 /** @typedef {string | number | bigint} User the `sub` of the user's token */
 /** @typedef {User | readonly User[] | ReadonlySet<User>} Users */
@@ -85,26 +88,29 @@ export type UserInfo = {
  */
 /** @typedef {Record<string, { metas: ({ phx_ref: string } & Record<string, any>)[] }>} Presences */
 /**
+ * The result of `Api.topicInfo`.
  * @typedef {object} TopicInfo
- * @property {number} members the joined clients on all nodes
+ * @property {number} members The number of joined clients on all nodes.
  * @property {{ messages: number, last_event: string | null, last_at_ms: number | null, max_messages: number,
  *   max_age_ms: number } | null} history
- * @property {string[]} [unanswered] the nodes whose members are not counted
+ * @property {string[]} [unanswered] The nodes that didn't respond, whose members aren't counted.
  */
 /**
+ * One of a user's connections.
  * @typedef {object} UserConnection
  * @property {string} node
  * @property {"websocket" | "longpoll" | "sse"} transport
- * @property {number} connected_at in seconds since 1970
- * @property {number | null} expires_at when the token expires, in seconds since 1970
- * @property {number} waiting_bytes the bytes that the server has not yet been able to send
- * @property {string[]} topics the joined topics
+ * @property {number} connected_at When the client connected, in Unix seconds.
+ * @property {number | null} expires_at When the token expires, in Unix seconds.
+ * @property {number} waiting_bytes The number of bytes that the server hasn't been able to send yet.
+ * @property {string[]} topics The topics that the client has joined.
  */
 /**
+ * The result of `Api.userInfo`.
  * @typedef {object} UserInfo
  * @property {UserConnection[]} connections
- * @property {true} [truncated] set if connections or topics were left out, because the answer would be too large
- * @property {string[]} [unanswered] the nodes whose connections are missing
+ * @property {true} [truncated] Set if connections or topics were omitted because the response would be too large.
+ * @property {string[]} [unanswered] The nodes that didn't respond, whose connections are missing.
  */
 /** The methods of `Api` and `FakeApi`, which differ only in their transport. */
 export declare class BaseApi {
@@ -112,7 +118,10 @@ export declare class BaseApi {
     /** @param {import("./transport.js").Transport} transport @param {ApiOptions} [options] */
     constructor(transport: import("./transport.js").Transport, options?: ApiOptions);
     /**
-     * Sends a message to the members of one topic or of several.
+     * Sends a message to all members of one topic, or of each topic in a list of up to 1,000.
+     *
+     * The call succeeds even if no one has joined. A payload that JSON can't represent, such as one that contains `NaN`,
+     * a `Set` or an `Error`, causes an error before anything is sent.
      * @param {Topics} topics
      * @param {string} event
      * @param {object | null} [payload]
@@ -120,111 +129,161 @@ export declare class BaseApi {
      */
     broadcast(topics: Topics, event: string, payload?: object | null): Promise<void>;
     /**
-     * Sends up to 1,000 messages in order: all of them, or none.
+     * Sends up to 1,000 messages in order. The server sends either all of them or none.
+     *
+     * A batch is never split, so keep it under the server's limit of 512 KiB.
      * @param {readonly Message[]} messages
      * @returns {Promise<void>}
      */
     batch(messages: readonly Message[]): Promise<void>;
     /**
-     * Logs users out: closes their connections, and rejects the tokens that were issued until now.
+     * Logs users out by closing their connections and revoking all their existing tokens.
+     *
+     * The call accepts one user or a list of up to 1,000. An empty list does nothing.
      * @param {Users} users
-     * @param {never[]} nothing a topic here is an error, because it would not limit the revocation
+     * @param {never[]} nothing Passing a topic here is an error. To revoke access to a topic, use `revokeTopics`.
      * @returns {Promise<void>}
      */
     revoke(users: Users, ...nothing: never[]): Promise<void>;
     /**
-     * Removes users from topics, where the tokens that were issued until now no longer give any permission. Their
-     * connections and other topics stay. A call takes up to 1,000 pairs of user and topic.
+     * Removes users from topics, and revokes their existing tokens for those topics.
+     *
+     * The users stay connected and remain in their other topics. The call accepts up to 1,000 user-topic pairs. An empty
+     * list does nothing.
      * @param {Users} users
      * @param {Topics} topics
      * @returns {Promise<void>}
      */
     revokeTopics(users: Users, topics: Topics): Promise<void>;
     /**
-     * Closes a user's connections. The clients reconnect.
+     * Closes a user's connections. The clients reconnect with the same token.
      * @param {User} user
      * @returns {Promise<void>}
      */
     disconnect(user: User): Promise<void>;
     /**
-     * Removes a user from a topic. The user can join again with the same token.
+     * Removes a user from a topic. The user can rejoin with the same token, which `revokeTopics` prevents.
      * @param {User} user
      * @param {string} topic
      * @returns {Promise<void>}
      */
     kick(user: User, topic: string): Promise<void>;
     /**
-     * Lists the presences of a topic by their key.
+     * Returns a topic's presence list by user ID. Each user's `metas` list has one entry per client.
      * @param {string} topic
      * @returns {Promise<Presences>}
      */
     presence(topic: string): Promise<Presences>;
     /**
-     * Lists the ids of the users who are online. The server needs `--webhook` to track them.
+     * Returns the IDs of all users who are online. This method requires the server's `--webhook` option.
      * @returns {Promise<Set<string>>}
      */
     online(): Promise<Set<string>>;
     /**
-     * Counts the members of a topic on all nodes, and describes its history.
+     * Returns a topic's member count across all nodes, and details of its history.
      * @param {string} topic
      * @returns {Promise<TopicInfo>}
      */
     topicInfo(topic: string): Promise<TopicInfo>;
     /**
-     * Lists the connections of a user on all nodes, with their topics.
+     * Returns a user's connections on all nodes, each with its topics.
      * @param {User} user
      * @returns {Promise<UserInfo>}
      */
     userInfo(user: User): Promise<UserInfo>;
     /**
-     * Begins an answer in a chat's topic, which ends any running one. Returns its ticket, for `stream` and pages.
-     * @param {string} topic a topic with a history; use the same one for all answers of a chat
-     * @param {{ continues?: boolean }} [options] `continues` says that the answer adds to the message of the previous
-     *   one, such as after a tool's approval
+     * Begins an AI answer in a chat's topic, and ends any answer that is running there.
+     *
+     * Returns a ticket, which is plain JSON. Return it to the page, and pass all of it to the job that calls `stream`.
+     * @param {string} topic A topic with history. Use the same topic for all answers in a chat.
+     * @param {{ continues?: boolean }} [options] Set `continues` if the answer adds to the previous answer's message,
+     *   such as after a tool approval.
      * @returns {Promise<Ticket>}
      */
     beginAnswer(topic: string, options?: {
         continues?: boolean;
     }): Promise<Ticket>;
     /**
-     * Returns a ticket with which a page can read the topic's running answer, or `null` if no answer is running.
+     * Returns a ticket that lets a page read the topic's running answer, or `null` if no answer is running.
      * @param {string} topic
      * @returns {Promise<Ticket | null>}
      */
     findAnswer(topic: string): Promise<Ticket | null>;
     /**
-     * Stops a topic's latest answer, or the answer of a ticket, in whichever process it runs. Stop is final: a job that
-     * starts later, or is retried, does nothing. It has no effect on a complete answer.
+     * Stops a topic's latest answer, or the answer of a ticket, no matter which process is streaming it.
+     *
+     * Stop is final, so a job that starts late or is retried does nothing. Stopping a complete answer has no effect.
      * @param {Ticket | string} ticket
-     * @param {string} [reason] for pages and `onEnd`; up to 256 bytes, and `user` by default
+     * @param {string} [reason] The reason that pages and `onEnd` receive, in up to 256 bytes. Default: `user`.
      * @returns {Promise<void>}
      */
     stopAnswer(ticket: Ticket | string, reason?: string): Promise<void>;
     /**
-     * Sends an answer while it is produced, for pages that read it with `resumableFetch`. Returns how it ended.
+     * Streams an AI answer to pages while it's generated, and returns how it ended.
      *
-     * The answer is `ok` only if `chunks` ends normally. If it throws, the answer fails and the call rejects with that
-     * error. Pages learn only the reason `error` or `cancelled`, or that of an `AnswerFailed`.
+     * ```js
+     * const ticket = await api.beginAnswer("answer:7:chat-1");
+     * const ending = await api.stream(ticket, chunks, { onEnd: save });
+     * ```
      *
-     * A Stop, a newer answer, a retry of the same ticket and `close` abort the signal of a `chunks` function, which then
-     * has a second to end. Any other `chunks` is closed at once. Neither is read if the ticket's answer is already
-     * stopped, complete or superseded.
+     * Pages read the answer with `resumableFetch`. `onEnd` receives the ending before pages do, so store the answer
+     * there.
      *
-     * While Wingbeat is down, it keeps reading and buffers up to 16 MiB. If text was not delivered, it rejects with a
-     * `WingbeatError` after `chunks` has ended and `onEnd` has run.
-     * @param {Ticket | string} ticket the result of `beginAnswer`; a topic instead begins a new answer in that topic
-     * @param {Chunks | ((signal: AbortSignal) => Chunks | null | Promise<Chunks | null>)} chunks
-     * @param {{ onEnd?: (ending: Ending) => unknown }} [options] `onEnd` gets the ending before pages do, so store the
-     *   answer there. It is skipped if `chunks` was never read, or a retry has replaced this attempt. If it throws, the
-     *   answer is not `ok`.
+     * ## How an answer ends
+     *
+     * | cause | `end` | `reason` | the call |
+     * |---|---|---|---|
+     * | `chunks` ends normally. | `ok` | none | resolves |
+     * | `stopAnswer` | `stopped` | the Stop's reason | resolves |
+     * | A newer answer begins. | `stopped` | `superseded` | resolves |
+     * | A retry of the same ticket starts. | `failed` | `superseded` | resolves, and skips `onEnd` |
+     * | `chunks` throws `new AnswerFailed("quota")`. | `failed` | `quota` | rejects with it |
+     * | `chunks` throws another error. | `failed` | `error` | rejects with it |
+     * | An `AbortError`, or the timeout of an `AbortSignal` | `failed` | `cancelled` | rejects with it |
+     * | `close` | `failed` | `cancelled` | rejects with a `WingbeatError` |
+     *
+     * If the worker is killed, pages see the answer as `failed` with the reason `lost` after 60 seconds.
+     *
+     * If `onEnd` throws, the call rejects with that error, and an answer that would have been `ok` fails. If the ticket's
+     * answer is already stopped, complete or superseded, the call returns that ending without reading `chunks` or calling
+     * `onEnd`.
+     *
+     * ## How a worker stops
+     *
+     * The call checks the answer's state before it starts, four times per second while it streams, and before `onEnd`.
+     * When it has to quit, it closes `chunks` immediately. If `chunks` is a function, the call instead aborts its signal
+     * and keeps reading for up to a second, so that your SDK can report its partial message.
+     *
+     * If the call can't read the state, such as during an outage, it keeps streaming, and a Stop takes effect later. The
+     * first check waits at most 250 ms, and the last one a second. A worker that is cut off can therefore call `onEnd`
+     * after its retry has finished, so don't let `onEnd` overwrite an answer that is stored as `ok`.
+     *
+     * ## Delays and outages
+     *
+     * Text that follows a pause is sent immediately, and steady text every 100 ms. All answers of an `Api` share their
+     * requests, and slow down to stay under 5,000 pieces per second, which is half of the server's rate limit. Edge
+     * runtimes don't allow shared requests, so each answer there makes about 14 requests per second.
+     *
+     * While Wingbeat is unreachable, the call keeps reading `chunks` and buffers up to 16 MiB. It retries after every
+     * failure except a 400, 403 or 413, which the text itself may have caused. If it can't deliver the text, it lets
+     * `chunks` and `onEnd` finish, and then rejects with a `WingbeatError`.
+     * @param {Ticket | string} ticket The result of `beginAnswer`. If you pass a topic instead, the call begins a new
+     *   answer in that topic.
+     * @param {Chunks | ((signal: AbortSignal) => Chunks | null | Promise<Chunks | null>)} chunks Strings or UTF-8 bytes,
+     *   or a function that takes an `AbortSignal` and returns them.
+     * @param {{ onEnd?: (ending: Ending) => unknown }} [options] `onEnd` is skipped if `chunks` was never read, or if a
+     *   retry has replaced this attempt.
      * @returns {Promise<Ending>}
      */
     stream(ticket: Ticket | string, chunks: Chunks | ((signal: AbortSignal) => Chunks | null | Promise<Chunks | null>), options?: {
         onEnd?: (ending: Ending) => unknown;
     }): Promise<Ending>;
     /**
-     * Fails the answers that are still streaming, such as before a deploy ends the process. It waits up to twice the
-     * timeout for their `onEnd` and their last pieces. Later calls still work.
+     * Fails the answers that are still streaming. Call this method when your process shuts down, so that `onEnd` can
+     * store their partial text.
+     *
+     * The call waits up to twice the timeout for the answers' `onEnd` callbacks and last pieces. You can keep using the
+     * `Api` afterward.
      * @returns {Promise<void>}
      */
     close(): Promise<void>;

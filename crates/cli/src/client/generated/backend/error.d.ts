@@ -1,17 +1,23 @@
 /** Ends the message of an error if no attempt was written to a connection. */
 export declare const NEVER_SENT = "the request was never sent";
-/** A call of the HTTP API is invalid, or has failed after the retries that the rules allow. */
+/** The error for an HTTP API call that is invalid, or that still fails after its retries. */
 export declare class WingbeatError extends Error {
-    /** The server's `error`, such as `invalid`. If Wingbeat did not answer, `connection` or `timeout`. */
+    /**
+     * The server's `error` value, such as `invalid` or `rate_limited`. It's `timeout` if no response arrived in time,
+     * or `connection` if the connection failed or the response came from a proxy.
+     */
     code: string;
     /**
-     * The HTTP status of the last response, which may be a proxy's; `null` if there was none. An invalid call is not
-     * sent, and has the status that the server would return.
+     * The HTTP status of the last attempt, which may come from a proxy, or `null` if there was no response. An invalid
+     * call is never sent, and has the status that the server would return.
      */
     status: number | null;
-    /** How long the server asked callers to wait; `null` if it did not ask. */
+    /** The retry delay that the server requested, in milliseconds, or `null` if it didn't request one. */
     retryAfterMs: number | null;
-    /** Whether the call may have taken effect, in whole or in part, even though it failed. */
+    /**
+     * Whether the call may have taken effect, fully or in part, despite the error. If no attempt was written to a
+     * connection, this is `false` and the message says that the request "was never sent".
+     */
     maybeDone: boolean;
     /**
      * @param {string} message
@@ -26,7 +32,10 @@ export declare class WingbeatError extends Error {
         cause?: unknown;
     });
 }
-/** Throw this in the iterator of `stream` to tell pages why the answer failed. They see no other error's text. */
+/**
+ * An error that tells pages why an answer failed. Throw it in the iterator that you pass to `Api.stream`. Pages never
+ * see the text of any other error.
+ */
 export declare class AnswerFailed extends Error {
     /** A short code that the page can turn into a message, such as `quota`. Pages get its first 256 bytes. */
     reason: string;

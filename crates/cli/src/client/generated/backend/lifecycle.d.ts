@@ -17,7 +17,7 @@ export type State = {
     reason: string | null;
 };
 /**
- * Names one answer. It is plain JSON, so you can return it to the page and pass it through a job queue.
+ * Identifies one answer. It's plain JSON, so you can return it to the page and pass it through a job queue.
  * @typedef {{ topic: string, answer: string, continues?: string }} Ticket
  */
 /**

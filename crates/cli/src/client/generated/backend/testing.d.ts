@@ -1,11 +1,24 @@
 import { BaseApi } from "./api.js";
 export type ApiRequest = import("./transport.js").ApiRequest;
 /** @typedef {import("./transport.js").ApiRequest} ApiRequest */
-/** Has the methods of `Api`, and records what they send. It uses no network, and works with fake timers. */
+/**
+ * A fake `Api` for your tests, which records what your code sends.
+ *
+ * ```js
+ * const api = new FakeApi();
+ * await api.broadcast("inbox:7", "shipped", { order: 12 });
+ * expect(api.messages).toEqual([{ topic: "inbox:7", event: "shipped", payload: { order: 12 } }]);
+ * ```
+ *
+ * The fake has the same methods and argument checks as `Api`, uses no network, and works with fake timers. It manages
+ * answers as the server does, so a test can begin, stop and retry them. Workers learn of a change immediately, and no
+ * answer is ever `lost`.
+ */
 export declare class FakeApi extends BaseApi {
     #private;
     /**
-     * The messages that were sent, one for each topic, as clients would decode them.
+     * The broadcasts so far, one for each topic, with the payload as a client would receive it. The pieces of a streamed
+     * answer have the event `piece`.
      * @type {{ topic: string, event: string, payload: any }[]}
      */
     messages: {
@@ -14,7 +27,8 @@ export declare class FakeApi extends BaseApi {
         payload: any;
     }[];
     /**
-     * The other writes that succeeded. `route` is `kick`, `disconnect` or `revoke`.
+     * The kicks, disconnects and revocations so far, each with the `route` and `body` of its request. The route is
+     * `kick`, `disconnect` or `revoke`.
      * @type {{ route: string, body: any }[]}
      */
     calls: {
@@ -22,26 +36,27 @@ export declare class FakeApi extends BaseApi {
         body: any;
     }[];
     /**
-     * What `presence` returns, by topic.
+     * The list that `presence` returns for each topic. It's empty until you set it.
      * @type {Record<string, Record<string, { metas: Record<string, any>[] }>>}
      */
     presences: Record<string, Record<string, {
         metas: Record<string, any>[];
     }>>;
     /**
-     * The users that `online` returns.
+     * The users that `online` returns. It's empty until you set it.
      * @type {Set<import("./api.js").User> | import("./api.js").User[]}
      */
     onlineUsers: Set<import("./api.js").User> | import("./api.js").User[];
     /**
-     * Needs no arguments, but takes those of `Api`, so that it can replace that class in a mocked module.
+     * Creates a fake. It needs no arguments, but accepts those of `Api`, so it can replace that class in a mocked module.
      * @param {string | URL} [_url]
      * @param {string} [_key]
      * @param {import("./api.js").ApiOptions} [options]
      */
     constructor(_url?: string | URL, _key?: string, options?: import("./api.js").ApiOptions);
     /**
-     * Returns the text so far of the topic's latest answer and attempt, or an empty string.
+     * Returns the text so far of the topic's latest answer, or an empty string. After a retry, this is the text of the
+     * latest attempt.
      * @param {string} topic
      * @returns {string}
      */
@@ -53,11 +68,11 @@ export declare class FakeApi extends BaseApi {
      */
     ending(topic: string): import("./api.js").Ending | null;
     /**
-     * Makes calls fail at once, without retries. A call that fails records nothing.
-     * @param {Error | null} [error] by default a `WingbeatError` with the code `connection`
-     * @param {number | null} [times] how many calls fail; by default all, until `reset`
+     * Makes calls fail immediately, without retries. A failed call isn't recorded.
+     * @param {Error | null} [error] Default: a `WingbeatError` with the code `connection`.
+     * @param {number | null} [times] How many calls fail. By default, every call fails until `reset`.
      */
     fail(error?: Error | null, times?: number | null): void;
-    /** Forgets what was recorded and set, and ends a `fail`. */
+    /** Clears all messages, calls, presences and online users, and stops failing. */
     reset(): void;
 }

@@ -3,43 +3,48 @@ export declare const TOKEN_HEADER = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9";
 export type Grants = Record<string, string | readonly string[] | ReadonlySet<string>>;
 export type TokenOptions = {
     /**
-     * how long after `issuedAt` the token expires; default 600
+     * The number of seconds from `issuedAt` until the token expires. Default: 600.
      */
     lifetimeSeconds?: number;
     /**
-     * permissions by the exact name of a topic: `{ "doc:12": ["join"] }`
+     * The permissions for each topic, by its exact name: `{ "doc:12": ["join"] }`. A name that
+     * contains `*` or `{sub}` causes an error.
      */
     topics?: Grants;
     /**
-     * permissions by pattern: `{ "doc:12:*": ["join"] }`. Never build a pattern from text
-     * that users choose.
+     * The permissions for each pattern: `{ "doc:12:*": ["join"] }`. Never build a pattern
+     * from user input.
      */
     patterns?: Grants;
     /**
-     * what other users see in presence lists
+     * The data that other users see in presence lists.
      */
     info?: object;
     /**
-     * further claims, such as `aud`
+     * Additional claims, such as `aud` or any claims used in the server's
+     * `--allow` patterns.
      */
     claims?: Record<string, unknown>;
     /**
-     * by default now. Take this time before you read the user's permissions, so that a
-     * revocation in between also applies to this token.
+     * The signing time. Default: now. Record this time before you look up the user's
+     * permissions, so that a revocation during the lookup also covers this token.
      */
     issuedAt?: Date;
 };
 /** @typedef {Record<string, string | readonly string[] | ReadonlySet<string>>} Grants lists of permissions */
 /**
+ * The options of `signToken`.
  * @typedef {object} TokenOptions
- * @property {number} [lifetimeSeconds] how long after `issuedAt` the token expires; default 600
- * @property {Grants} [topics] permissions by the exact name of a topic: `{ "doc:12": ["join"] }`
- * @property {Grants} [patterns] permissions by pattern: `{ "doc:12:*": ["join"] }`. Never build a pattern from text
- *   that users choose.
- * @property {object} [info] what other users see in presence lists
- * @property {Record<string, unknown>} [claims] further claims, such as `aud`
- * @property {Date} [issuedAt] by default now. Take this time before you read the user's permissions, so that a
- *   revocation in between also applies to this token.
+ * @property {number} [lifetimeSeconds] The number of seconds from `issuedAt` until the token expires. Default: 600.
+ * @property {Grants} [topics] The permissions for each topic, by its exact name: `{ "doc:12": ["join"] }`. A name that
+ *   contains `*` or `{sub}` causes an error.
+ * @property {Grants} [patterns] The permissions for each pattern: `{ "doc:12:*": ["join"] }`. Never build a pattern
+ *   from user input.
+ * @property {object} [info] The data that other users see in presence lists.
+ * @property {Record<string, unknown>} [claims] Additional claims, such as `aud` or any claims used in the server's
+ *   `--allow` patterns.
+ * @property {Date} [issuedAt] The signing time. Default: now. Record this time before you look up the user's
+ *   permissions, so that a revocation during the lookup also covers this token.
  */
 /** Returns the key that signs tokens. @param {string | Uint8Array} given */
 export declare function tokenSecret(given: string | Uint8Array): string | Uint8Array<ArrayBufferLike>;

@@ -4,12 +4,12 @@ import type { Meta } from "../wingbeat/presence.js";
 import type { TopicError } from "./channel.js";
 export type PresenceOptions<T extends Topic> = {
     /**
-     * the user's own state, which others see as `phx_state` in the user's
-     * meta; it is compared by its values
+     * The user's own state, which others see in the meta's `phx_state`
+     * field. It's compared by its values.
      */
     state?: Meta<T>["phx_state"] | null;
     /**
-     * the payload of the join; an object is compared by its values
+     * The join payload. An object is compared by its values.
      */
     params?: Given<T["join"]["payload"]>;
 };
@@ -23,11 +23,12 @@ export type PresentUser<T extends Topic = any> = {
 /** @import { TopicError } from "./channel.js" */
 /** @import { Snapshot } from "./presence_list.js" */
 /**
+ * The options of `usePresence`.
  * @template {Topic} T
  * @typedef {object} PresenceOptions
- * @property {Meta<T>["phx_state"] | null} [state] the user's own state, which others see as `phx_state` in the user's
- *   meta; it is compared by its values
- * @property {Given<T["join"]["payload"]>} [params] the payload of the join; an object is compared by its values
+ * @property {Meta<T>["phx_state"] | null} [state] The user's own state, which others see in the meta's `phx_state`
+ *   field. It's compared by its values.
+ * @property {Given<T["join"]["payload"]>} [params] The join payload. An object is compared by its values.
  */
 /**
  * A user in a presence list, with one meta for each tab or device.
@@ -35,9 +36,16 @@ export type PresentUser<T extends Topic = any> = {
  * @typedef {{id: string, metas: Meta<T>[]}} PresentUser
  */
 /**
- * Joins a topic while the component is mounted, and renders the component when the topic's presence list changes.
+ * Returns a topic's presence list, and rerenders the component when the list changes.
+ *
+ * ```js
+ * const { users } = usePresence("board:1", { state: { ticket: 12 } });
+ * ```
+ *
+ * Like `useTopic`, the hook joins the topic while the component is mounted. The list keeps its last value while the
+ * client is offline.
  * @template {Topic} [T=any]
- * @param {string | null | undefined} topic without one, the hook joins nothing
+ * @param {string | null | undefined} topic If this is `null` or `undefined`, the hook joins nothing.
  * @param {PresenceOptions<NoInfer<T>>} [options]
  * @returns {{users: PresentUser<T>[], error: TopicError | null}}
  */

@@ -4,18 +4,27 @@ import type { Socket } from "../wingbeat.js";
 import type { ConnectionState } from "./session.js";
 export type SocketProviderProps = {
     /**
-     * the ID of the logged-in user; without one, nothing connects
+     * The ID of the logged-in user. While it's `null` or `undefined`,
+     * the provider doesn't connect.
      */
     user: string | number | null | undefined;
     /**
-     * called once for each login; it must not connect the socket
+     * Creates the socket, once for each login. It must not connect the socket.
      */
     createSocket: () => Socket;
     children?: ReactNode;
 };
 /**
- * Keeps a socket connected for the hooks in its children. When `user` changes, it replaces the socket and remounts the
- * children, so that no state of one user remains for the next.
+ * Keeps a socket connected for the hooks in its children.
+ *
+ * ```jsx
+ * <SocketProvider user={userId} createSocket={() => new Socket("/socket", { authToken })}>
+ *   <App />
+ * </SocketProvider>
+ * ```
+ *
+ * When `user` changes, the provider replaces the socket and remounts its children, so that one user's state never
+ * reaches the next.
  * @param {SocketProviderProps} props
  * @returns {ReactElement}
  */
@@ -27,7 +36,10 @@ export declare function useSession(): Session | null;
  */
 export declare function useSocket(): Socket | null;
 /**
- * Returns the state of the connection, and renders the component when it changes.
+ * Returns the state of the connection, and rerenders the component when it changes.
+ *
+ * The state is `"connecting"` until the first attempt ends, and then `"open"` or `"offline"`. Without a user, it's
+ * `"offline"`.
  * @returns {ConnectionState}
  */
 export declare function useConnectionState(): ConnectionState;

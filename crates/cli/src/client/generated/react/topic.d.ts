@@ -3,24 +3,25 @@ import type { Given } from "../wingbeat/params.js";
 import type { TopicError } from "./channel.js";
 export type TopicOptions<T extends Topic> = {
     /**
-     * the handlers, by event
+     * The handler for each event.
      */
     on?: { [E in keyof Events<T>]?: (payload: Events<T>[E]) => void; };
     /**
-     * called whenever the component must load its data: after the first join, after a gap,
-     * and after a rejoin of a topic without history
+     * Runs whenever the component must load its data: after the first join, after a gap,
+     * and after every rejoin of a topic without history.
      */
     onLoad?: () => void;
     /**
-     * gets each reply to a join, such as a room's snapshot
+     * Receives the response of each successful join, such as a
+     * room's snapshot.
      */
     onJoin?: (response: T["join"]["ok"]) => void;
     /**
-     * the payload of the join; an object is compared by its values
+     * The join payload. An object is compared by its values.
      */
     params?: Given<T["join"]["payload"]>;
     /**
-     * as for `socket.channel`
+     * The same as the `history` option of `socket.channel`.
      */
     history?: boolean | History;
 };
@@ -29,18 +30,20 @@ export type PushFunction<T extends Topic> = <E extends keyof T["push"] & string>
 /** @import { Given } from "../wingbeat/params.js" */
 /** @import { Subscription, TopicError } from "./channel.js" */
 /**
+ * The options of `useTopic`.
  * @template {Topic} T
  * @typedef {object} TopicOptions
- * @property {{[E in keyof Events<T>]?: (payload: Events<T>[E]) => void}} [on] the handlers, by event
- * @property {() => void} [onLoad] called whenever the component must load its data: after the first join, after a gap,
- *   and after a rejoin of a topic without history
- * @property {(response: T["join"]["ok"]) => void} [onJoin] gets each reply to a join, such as a room's snapshot
- * @property {Given<T["join"]["payload"]>} [params] the payload of the join; an object is compared by its values
- * @property {boolean | History} [history] as for `socket.channel`
+ * @property {{[E in keyof Events<T>]?: (payload: Events<T>[E]) => void}} [on] The handler for each event.
+ * @property {() => void} [onLoad] Runs whenever the component must load its data: after the first join, after a gap,
+ *   and after every rejoin of a topic without history.
+ * @property {(response: T["join"]["ok"]) => void} [onJoin] Receives the response of each successful join, such as a
+ *   room's snapshot.
+ * @property {Given<T["join"]["payload"]>} [params] The join payload. An object is compared by its values.
+ * @property {boolean | History} [history] The same as the `history` option of `socket.channel`.
  */
 /**
- * Sends an event. Returns the `ok` response, or rejects with `{status, response}`. A rejection that the caller ignores
- * is not reported as unhandled.
+ * Sends an event, and returns a promise that resolves to the `ok` response or rejects with `{status, response}`. You
+ * can ignore the promise without causing an unhandled rejection.
  * @template {Topic} T
  * @typedef {<E extends keyof T["push"] & string>(
  *   event: E,
@@ -48,10 +51,19 @@ export type PushFunction<T extends Topic> = <E extends keyof T["push"] & string>
  * ) => Promise<T["push"][E]["ok"]>} PushFunction
  */
 /**
- * Joins a topic while the component is mounted. It calls the handlers of the latest render, and renders the component
- * only when `error` changes.
+ * Joins a topic while the component is mounted.
+ *
+ * ```js
+ * const { push, error } = useTopic("chat:1", { on: { said: ({ text }) => setLatest(text) } });
+ * ```
+ *
+ * The hook always calls the handlers of the latest render, and rerenders the component only when `error` changes.
+ *
+ * The hook leaves and rejoins when the topic or the values in `params` or `history` change, except for a new `token` in
+ * `params`. `push` changes only then. If one render replaces a component with another that uses the same topic and
+ * params, as in a route change, the user stays in the topic, unless `params` is a function.
  * @template {Topic} [T=any]
- * @param {string | null | undefined} topic without one, the hook joins nothing
+ * @param {string | null | undefined} topic If this is `null` or `undefined`, the hook joins nothing.
  * @param {TopicOptions<NoInfer<T>>} [options]
  * @returns {{push: PushFunction<T>, error: TopicError | null}}
  */

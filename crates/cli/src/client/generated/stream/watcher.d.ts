@@ -1,33 +1,40 @@
 import type { Socket } from "../wingbeat.js";
 export type AnswerState = {
     /**
-     * the ID of the topic's latest answer
+     * The answer's ID.
      */
     answer: string;
     /**
-     * the ID of its latest attempt; "" until a worker has started
+     * The ID of the latest attempt, or `""` until a worker has started.
      */
     attempt: string;
     /**
-     * `null` while the answer is running
+     * How the answer ended, or `null` while it's running.
      */
     end: "ok" | "stopped" | "failed" | null;
     /**
-     * why the answer has stopped or failed; "lost" if its worker is silent
+     * Why the answer stopped or failed. The reason is `"lost"` if the worker has gone
+     * silent.
      */
     reason: string | null;
 };
 export type Callback = (answer: AnswerState | null, signal: AbortSignal) => unknown;
 /**
- * Calls `callback` with the state of the topic's latest answer, or with `null` if the history has none: after joining,
- * after a gap, and whenever the state changes. The callback loads the stored chat, and resumes a running answer.
+ * Reports the state of a topic's latest answer after joining, after a gap, and whenever the state changes.
  *
- * While this tab asks or reads with `resumableFetch`, the call waits. After a Stop, it waits until the worker has stored
- * its text. `signal` aborts when a call is outdated, and the error that follows is ignored. After any other error, the
- * call is repeated with a growing delay. It is also repeated if a running answer could not be resumed.
+ * The callback receives an `AnswerState`, or `null` if the history has no answer. Use it to load the stored chat, and
+ * to resume the answer if it's still running.
+ *
+ * - Calls wait while the socket's `resumableFetch` has a request in progress or is reading this topic. After a Stop,
+ *   they wait until the worker has stored its text.
+ * - `signal` aborts when a call is outdated, and the resulting error is ignored. Any other error is logged, and the
+ *   call is repeated with a growing delay of up to 30 seconds.
+ * - The call is also repeated, with the same delays, if a `GET` through `resumableFetch` fails or returns 204 while the
+ *   answer is running.
+ * - If the topic has no history or the server rejects the join, the watcher logs an error to the console.
  * @param {Socket} socket
  * @param {string} topic
  * @param {Callback} callback
- * @returns {() => void} stops watching
+ * @returns {() => void} A function that stops watching.
  */
 export declare function watchAnswers(socket: Socket, topic: string, callback: Callback): () => void;

@@ -4,29 +4,29 @@ export type State = "closed" | "joining" | "joined" | "errored" | "leaving";
 export type Socket = import("./socket.js").Socket;
 export type Topic = {
     /**
-     * `{payload, ok, error}`: the payload of the join, and the payload of each possible reply, by
-     * status
+     * The join payload, and the response for each possible reply status: `{payload, ok, error}`.
      */
     join?: any;
     /**
-     * the same for each event of the client: `{say: {payload: {text: string}, ok: {id: number}}}`
+     * The payload and responses of each event that the client sends: `{say: {payload: {text:
+     * string}, ok: {id: number}}}`.
      */
     push?: any;
     /**
-     * the payload of each event from the server: `{said: {text: string}}`
+     * The payload of each event that the server sends: `{said: {text: string}}`.
      */
     on?: any;
     /**
-     * the payload and the answer of each question from the server:
-     * `{confirm: {payload: {text: string}, ok: boolean}}`
+     * The payload and answer of each question that the server asks: `{confirm: {payload: {text:
+     * string}, ok: boolean}}`.
      */
     ask?: any;
     /**
-     * the metas of the topic's presences
+     * One entry in the topic's presence list.
      */
     meta?: any;
     /**
-     * the presence state that a client sets with `setPresence`
+     * The presence state that a client sets with `setPresence`.
      */
     state?: any;
 };
@@ -35,24 +35,23 @@ export type Topics<R extends Route[]> = 0 extends 1 & R ? string : R[number][0];
 export type Messages<R, N, T extends Topic> = 0 extends 1 & R ? T : R extends [infer First extends Route, ...infer Others] ? (N extends First[0] ? First[1] : Messages<Others, N, T>) : never;
 export type ChannelOptions = {
     /**
-     * by default, a channel gets the messages that it has missed if the topic has a
-     * history; `false` opts out, and any other value is sent in the join's payload
+     * By default, a channel receives the messages it missed if the topic has
+     * history. `false` turns this off. Any other value is sent in the join payload.
      */
     history?: boolean | History;
 };
 export type ChannelArguments<R, P> = 0 extends 1 & R ? [params?: Given<P>, options?: ChannelOptions] : {} extends P ? [params?: Given<P>, options?: ChannelOptions] : [params: Given<P>, options?: ChannelOptions];
 export type History = {
     /**
-     * how many of the latest messages come with the first join, and with a join after a gap;
-     * default: none
+     * How many recent messages to receive on the first join and after a gap. Default: none.
      */
     last?: number;
     /**
-     * the newest position that the server has sent
+     * The latest position that the server has sent.
      */
     at?: string;
     /**
-     * the server's id for this client
+     * The server's ID for this client.
      */
     self?: string;
 };
@@ -93,17 +92,17 @@ export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [p
 /** @typedef {"closed" | "joining" | "joined" | "errored" | "leaving"} State */
 /** @typedef {import("./socket.js").Socket} Socket */
 /**
- * The messages of a topic, for TypeScript. With this type, the channel's methods accept only the declared messages.
- * Without it, everything is `any`.
+ * Describes a topic's messages for TypeScript. With this type, a channel's methods accept only the declared messages.
+ * Without it, every payload is `any`.
  * @typedef {object} Topic
- * @property {any} [join] `{payload, ok, error}`: the payload of the join, and the payload of each possible reply, by
- *   status
- * @property {any} [push] the same for each event of the client: `{say: {payload: {text: string}, ok: {id: number}}}`
- * @property {any} [on] the payload of each event from the server: `{said: {text: string}}`
- * @property {any} [ask] the payload and the answer of each question from the server:
- *   `{confirm: {payload: {text: string}, ok: boolean}}`
- * @property {any} [meta] the metas of the topic's presences
- * @property {any} [state] the presence state that a client sets with `setPresence`
+ * @property {any} [join] The join payload, and the response for each possible reply status: `{payload, ok, error}`.
+ * @property {any} [push] The payload and responses of each event that the client sends: `{say: {payload: {text:
+ *   string}, ok: {id: number}}}`.
+ * @property {any} [on] The payload of each event that the server sends: `{said: {text: string}}`.
+ * @property {any} [ask] The payload and answer of each question that the server asks: `{confirm: {payload: {text:
+ *   string}, ok: boolean}}`.
+ * @property {any} [meta] One entry in the topic's presence list.
+ * @property {any} [state] The presence state that a client sets with `setPresence`.
  */
 /** @typedef {[topics: string, messages: Topic]} Route the server generates this type for each of its channels */
 /**
@@ -120,9 +119,10 @@ export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [p
  *   : never} Messages
  */
 /**
+ * The options of `socket.channel`.
  * @typedef {object} ChannelOptions
- * @property {boolean | History} [history] by default, a channel gets the messages that it has missed if the topic has a
- *   history; `false` opts out, and any other value is sent in the join's payload
+ * @property {boolean | History} [history] By default, a channel receives the messages it missed if the topic has
+ *   history. `false` turns this off. Any other value is sent in the join payload.
  */
 /**
  * The arguments of `socket.channel` after the topic. `params` is required if the join's payload `P` has required
@@ -133,17 +133,16 @@ export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [p
  *   : [params: Given<P>, options?: ChannelOptions]} ChannelArguments
  */
 /**
- * A channel's request to its topic's history, if the server keeps one.
+ * Selects which messages a channel receives from its topic's history.
  * @typedef {object} History
- * @property {number} [last] how many of the latest messages come with the first join, and with a join after a gap;
- *   default: none
- * @property {string} [at] the newest position that the server has sent
- * @property {string} [self] the server's id for this client
+ * @property {number} [last] How many recent messages to receive on the first join and after a gap. Default: none.
+ * @property {string} [at] The latest position that the server has sent.
+ * @property {string} [self] The server's ID for this client.
  */
 /**
- * The event that a channel gets after each join of a topic with a history, before the messages that it has missed. `gap` means
- * that it has missed more than the server keeps, so the application has to load its data again. `kept` is `false` if the
- * channel has a `history` option and the topic has no history.
+ * The event that a channel receives after each join of a topic with history, ahead of any missed messages. The state
+ * `gap` means that the channel missed more than the server keeps, so the page must reload its data. `kept` is `false`
+ * if the channel has a `history` option but the topic has no history.
  * @typedef {{phx_history: {state?: "new" | "recovered" | "gap", missed?: number, at: string, kept?: false}}} HistoryEvents
  */
 /**
@@ -178,7 +177,17 @@ export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [p
  * @template P
  * @typedef {undefined extends P ? [payload?: P, timeout?: number] : [payload: P, timeout?: number]} Rest
  */
-/** @template {Topic} [T=any] */
+/**
+ * A client's membership in one topic. Create a channel with `socket.channel`.
+ *
+ * ```js
+ * const channel = socket.channel("chat:1");
+ * channel.on("said", ({ text }) => console.log(text));
+ * channel.join();
+ * await channel.push("say", { text: "Hello" }).answer();
+ * ```
+ * @template {Topic} [T=any]
+ */
 export declare class Channel<T extends Topic = any> {
     topic: string;
     /** `params()` returns the payload of the join. */
@@ -186,101 +195,132 @@ export declare class Channel<T extends Topic = any> {
     socket: import("./socket.js").Socket<any>;
     /** How many milliseconds a push of this channel waits for its reply by default. */
     timeout: number;
-    /** Whether a join of the same topic with other params has closed this channel. */
+    /** Whether this channel was closed by a join of the same topic with different params. */
     wasReplaced: boolean;
     /**
-     * Applications call `socket.channel(topic, params)` instead of this constructor.
+     * Use `socket.channel(topic, params)` instead of this constructor.
      * @param {string} topic
-     * @param {Given<any>} params the payload of the join
+     * @param {Given<any>} params The join payload.
      * @param {Socket} socket
      */
     constructor(topic: string, params: Given<any>, socket: Socket);
-    /** @returns {State} */
+    /**
+     * The channel's state: `"closed"`, `"joining"`, `"joined"`, `"errored"` or `"leaving"`.
+     * @returns {State}
+     */
     get state(): State;
     set state(state: State);
     /**
-     * The `history` option, and once the server has sent them, the channel's latest `at` and `self`.
+     * The channel's `history` option. Once the server has sent a position, this also contains the latest `at` and `self`,
+     * which you can save to resume after a page reload.
      * @returns {History | boolean | undefined}
      */
     get history(): History | boolean | undefined;
     set history(history: History | boolean | undefined);
     /**
-     * Joins the topic. Call this once per instance: from then on the channel rejoins by itself, also after a rejection,
-     * until `leave`. The callbacks of the returned push run for the reply to each join.
+     * Joins the topic. Call this method only once per channel.
      *
-     * Channels with the same topic and params, apart from `token`, share one join. With other params, this channel replaces
-     * the earlier ones.
-     * @param {number} [timeout] milliseconds
+     * After an error or a rejection, the channel keeps trying to rejoin until you leave or the server closes it. The
+     * callbacks of the returned push run for the reply to each attempt.
+     *
+     * Channels with the same topic and params, ignoring `token`, share one join. A join with different params replaces
+     * the earlier join and closes its channels.
+     * @param {number} [timeout] How long to wait for a reply, in milliseconds. Default: the socket's `timeout`.
      * @returns {Push<T["join"]>}
      */
     join(timeout?: number): Push<T["join"]>;
     /**
-     * Leaves the topic for good. From now on, only replies are delivered. The status is "ok" when the server has
-     * confirmed the leave or the connection has ended, or at once if the server does not know the channel or other channels
-     * still share its join. Pushes that wait for a running join are sent first.
-     * @param {number} [timeout] milliseconds
+     * Closes the channel permanently, and leaves the topic unless other channels share the join.
+     *
+     * From then on, the channel receives only replies. Any pushes that are waiting for a join in progress are sent first.
+     *
+     * The returned push completes with `"ok"` when the server confirms the leave or the connection closes. It completes
+     * immediately if the server doesn't know the channel, or if other channels still share the join.
+     * @param {number} [timeout] How long to wait for the reply, in milliseconds. Default: the channel's `timeout`.
      * @returns {Push}
      */
     leave(timeout?: number): Push;
     /**
-     * Sends an event. Before the channel has joined, and while the connection is down, the event is buffered. If it
-     * times out in the buffer, it is never sent. When a buffered event is sent, its timeout starts again. If the buffer
-     * is full, the push gets "error" at once, with the reason `buffer_full`.
+     * Sends an event to the server. Call `join` first.
+     *
+     * While the channel isn't joined or the connection is down, the push is buffered. A push that times out in the buffer
+     * is never sent. When a buffered push is sent, its timeout starts over. If the buffer is full, the push immediately
+     * fails with the status `"error"` and the reason `buffer_full`.
      * @template {keyof T["push"] & string} E
      * @param {E} event
-     * @param {Rest<T["push"][E]["payload"]>} rest the payload, and how many milliseconds to wait for the reply
+     * @param {Rest<T["push"][E]["payload"]>} rest The payload, which is JSON or bytes, and how many milliseconds to wait
+     *   for the reply.
      * @returns {Push<T["push"][E]>}
      */
     push<E extends keyof T["push"] & string>(event: E, ...[payload, timeout]: Rest<T["push"][E]["payload"]>): Push<T["push"][E]>;
     /**
-     * Sets this client's state in the topic's presence list, on the standalone server. Others see it as `phx_state` in the
-     * meta. The client sends it once joined and after each rejoin, and combines quick changes. If channels share a join,
-     * the state that was set last applies. Throws if the state is not JSON.
-     * @param {(unknown extends T["state"] ? any : T["state"]) | null | undefined} state `null` clears the state, and
-     *   `undefined` withdraws that of this channel
+     * Sets this client's state in the topic's presence list on the standalone server. Other users see the state in the
+     * meta's `phx_state` field. Throws if the state isn't JSON.
+     *
+     * The client sends the state once the channel has joined and again after each rejoin. It combines rapid changes to
+     * stay below the server's rate limit, and the last state always arrives. If the server rejects the state, the client
+     * logs a console warning. The client discards the state when the socket switches to another user.
+     *
+     * If several channels share a join, the state that was set last applies.
+     * @param {(unknown extends T["state"] ? any : T["state"]) | null | undefined} state `null` clears the state.
+     *   `undefined` withdraws only this channel's state, so that the previous channel's applies again.
      */
     setPresence(state: (unknown extends T["state"] ? any : T["state"]) | null | undefined): void;
     /**
+     * Runs the callback with the payload of each event that has this exact name.
      * @template {keyof Events<T> & string} E
      * @param {E} event
      * @param {(payload: Events<T>[E], ref?: string | null, joinRef?: string | null) => void} callback
-     * @returns {number} the number that `off` takes to remove this callback
+     * @returns {number} A ref for `off`.
      */
     on<E extends keyof Events<T> & string>(event: E, callback: (payload: Events<T>[E], ref?: string | null, joinRef?: string | null) => void): number;
     /**
+     * Removes one or all of an event's callbacks.
      * @param {string} event
-     * @param {number} [ref] as `on` returned it; without it, all callbacks of the event are removed
+     * @param {number} [ref] The ref that `on` returned. If you omit it, all of the event's callbacks are removed.
      */
     off(event: string, ref?: number): void;
     /**
-     * Sets the handler for the server's question `event`, in place of an earlier one. The server gets what the handler
-     * returns, which may be any JSON or a promise of it. If the handler throws, or there is none, the server gets an error.
-     * Set the handler before `join`, because a question can follow the reply at once.
+     * Sets the handler that answers a question from the server, replacing any previous handler for `event`.
+     *
+     * The server receives the handler's result, which can be any JSON value or a promise for one. If the handler throws
+     * or there is no handler, the server receives an error. Set the handler before you call `join`, because a question
+     * can arrive immediately after the join reply.
      * @template {keyof Questions<T> & string} E
      * @param {E} event
      * @param {(payload: Questions<T>[E]["payload"]) => Questions<T>[E]["ok"] | PromiseLike<Questions<T>[E]["ok"]>} [handler]
-     *   without it, the earlier handler is removed
+     *   Omit this argument to remove the previous handler.
      */
     answer<E extends keyof Questions<T> & string>(event: E, handler?: (payload: Questions<T>[E]["payload"]) => Questions<T>[E]["ok"] | PromiseLike<Questions<T>[E]["ok"]>): void;
     /**
-     * Calls back whenever the page must load its data: after the first "join", after a "gap", and after a "rejoin" that
-     * cannot recover missed messages, as in a topic without a history.
+     * Runs the callback whenever the page must load its data.
+     *
+     * The callback runs after the join's `ok` callbacks, and receives one of these reasons:
+     *
+     * - `"join"`: The channel has joined for the first time, and didn't resume from a saved position.
+     * - `"gap"`: The channel has missed messages that the topic's history can't replay.
+     * - `"rejoin"`: The channel has rejoined, and either the topic has no history or the channel has `history: false`.
+     *
+     * The callback doesn't run after a rejoin that recovers all missed messages. If a gap occurs and the topic has
+     * neither an `onLoad` nor a `phx_history` callback, the client logs a console warning.
      * @param {(reason: "join" | "gap" | "rejoin") => void} callback
-     * @returns {number} the number with which `off("phx_load", ref)` removes this callback
+     * @returns {number} A ref for `off("phx_load", ref)`.
      */
     onLoad(callback: (reason: "join" | "gap" | "rejoin") => void): number;
     /**
-     * @param {(payload: any, ref?: string | null, joinRef?: string | null) => void} callback called after `leave`, or
-     *   when the server closes the channel
+     * Runs the callback after you leave or the server closes the channel.
+     * @param {(payload: any, ref?: string | null, joinRef?: string | null) => void} callback
      */
     onClose(callback: (payload: any, ref?: string | null, joinRef?: string | null) => void): number;
     /**
-     * @param {(reason: any) => void} callback gets the payload from the server, or `{source: "transport", reason}` with
-     *   one of "heartbeat_timeout", "connection_closed", "connection_error"
+     * Runs the callback when the channel or its connection fails.
+     * @param {(reason: any) => void} callback Receives the server's payload, or `{source: "transport", reason}`. The
+     *   reason is `heartbeat_timeout`, `connection_closed` or `connection_error`.
      */
     onError(callback: (reason: any) => void): number;
     /**
-     * You can replace this method. It gets every message before the callbacks, and returns the payload, changed or not.
+     * Receives every message before the callbacks do, and returns the payload to pass to them. Override this method to
+     * inspect or change payloads.
      * @param {string} _event
      * @param {any} payload
      * @param {string | null} _ref
@@ -289,7 +329,7 @@ export declare class Channel<T extends Topic = any> {
      */
     onMessage(_event: string, payload: any, _ref: string | null, _joinRef?: string | null): any;
     /**
-     * Whether a message is for this channel and its latest join. You can replace this method to drop more messages.
+     * Returns whether a message belongs to this channel and its latest join. Override this method to drop more messages.
      * @param {string} topic
      * @param {string} _event
      * @param {any} _payload
@@ -305,13 +345,18 @@ export declare class Channel<T extends Topic = any> {
      * @returns {void}
      */
     trigger(event: string, payload?: any, ref?: any, joinRef?: string | null): void;
+    /** Returns whether the channel is closed. */
     isClosed(): boolean;
+    /** Returns whether the channel is waiting for its join to complete. */
     isJoining(): boolean;
+    /** Returns whether the channel is joined. */
     isJoined(): boolean;
+    /** Returns whether the channel has failed and is waiting to rejoin. */
     isErrored(): boolean;
+    /** Returns whether the channel is waiting for its leave to complete. */
     isLeaving(): boolean;
-    /** Whether the channel is joined and connected, so that a new push is sent at once and not buffered. */
+    /** Returns whether the channel is joined and connected, so that a push would be sent immediately. */
     canPush(): boolean;
-    /** The ref of the latest join that was sent. Every message that this channel sends carries it as `join_ref`. */
+    /** Returns the ref of the latest join that was sent. The channel's messages carry it as their `join_ref`. */
     joinRef(): string | null;
 }

@@ -18,8 +18,15 @@ export type Diff = {
     leaves: Presences;
 };
 /**
- * Keeps the presence list of a channel's topic up to date. Callbacks get the same objects that `state` has. A changed
- * entry is replaced, never modified.
+ * Keeps an up-to-date list of the users in a channel's topic.
+ *
+ * ```js
+ * const presence = new Presence(channel);
+ * presence.onSync(() => console.log(presence.list((id, { metas }) => metas[0].name)));
+ * channel.join();
+ * ```
+ *
+ * Callbacks receive the same objects that `state` holds. When an entry changes, it's replaced rather than modified.
  * @template {Topic} [T=any]
  */
 export declare class Presence<T extends Topic = any> {
@@ -30,9 +37,10 @@ export declare class Presence<T extends Topic = any> {
     /** @type {string | null} the ref of the join to which the latest state belongs */
     joinRef: string | null;
     /**
-     * Create the `Presence` before the channel joins, so that it gets the first state.
+     * Creates a presence list. Do this before the channel joins, so that the list receives the initial state.
      * @param {Channel<T>} channel
-     * @param {{events?: {state: string, diff: string}}} [options] other names of the two events
+     * @param {{events?: {state: string, diff: string}}} [options] `events` sets different names for the state and diff
+     *   events.
      */
     constructor(channel: Channel<T>, { events }?: {
         events?: {
@@ -40,19 +48,29 @@ export declare class Presence<T extends Topic = any> {
             diff: string;
         };
     });
-    /** @param {OnJoin<T>} callback replaces the previous one */
+    /**
+     * Sets the callback that runs when metas are added for a user, replacing any previous one.
+     * @param {OnJoin<T>} callback
+     */
     onJoin(callback: OnJoin<T>): void;
-    /** @param {OnLeave<T>} callback replaces the previous one */
+    /**
+     * Sets the callback that runs when metas are removed for a user, replacing any previous one.
+     * @param {OnLeave<T>} callback
+     */
     onLeave(callback: OnLeave<T>): void;
-    /** @param {() => void} callback called once after each state and diff; replaces the previous one */
+    /**
+     * Sets the callback that runs once after each change to the list, replacing any previous one.
+     * @param {() => void} callback
+     */
     onSync(callback: () => void): void;
     /**
+     * Returns an array with the result of `by(key, { metas })` for each user. Without `by`, returns the entries.
      * @template [Item=Entry<T>]
      * @param {(key: string, entry: Entry<T>) => Item} [by]
      * @returns {Item[]}
      */
     list<Item = Entry<T>>(by?: (key: string, entry: Entry<T>) => Item): Item[];
-    /** Whether the state of the current join has not come yet. */
+    /** Returns whether the list is still waiting for the initial state of the current join. */
     inPendingSyncState(): boolean;
     /**
      * Merges a complete new state from the server into `state`. Returns a new object.
@@ -71,6 +89,7 @@ export declare class Presence<T extends Topic = any> {
      */
     static syncDiff(state: Presences, { joins, leaves }: Diff, onJoin?: OnJoin, onLeave?: OnLeave): Record<string, any>;
     /**
+     * Like the `list` method, but for a presence list that you maintain with `syncState` and `syncDiff`.
      * @template [T=Entry]
      * @param {Presences} presences
      * @param {(key: string, entry: Entry) => T} [by]

@@ -12,123 +12,143 @@ export type Connection = import("./connection/transport.js").Connection;
 export type Transport = import("./connection/transport.js").Transport;
 export type SocketOptions = {
     /**
-     * default: the browser's WebSocket; without one, `LongPoll`
+     * The transport class. Default: the global `WebSocket`, or `LongPoll` if there is
+     * none.
      */
     transport?: Transport;
     /**
-     * switches to long polling if the transport fails, or takes longer than this
-     * many milliseconds to open, or as long again for the first message; default: never
+     * How long to wait for a WebSocket to open, and then for its first message,
+     * before falling back to long polling. The client also falls back if the WebSocket fails. Default: no fallback.
      */
     longPollFallbackMs?: number;
     /**
-     * stores that long polling is needed; default: the page's session storage
+     * Where the client records that it had to fall back to long polling. Default: the
+     * page's `sessionStorage`.
      */
     sessionStorage?: Store;
     /**
-     * how many milliseconds the server may be silent during a long-poll request;
-     * default 20,000
+     * How long the server may stay silent during a long-polling request. Default:
+     * 20,000.
      */
     longpollerTimeout?: number;
     /**
-     * whether long polling sends cookies to another origin, such as the cookie of a
-     * sticky load balancer; the server must list the page's origin by name; default false
+     * Whether long polling sends cookies to another origin, such as a load balancer's
+     * sticky cookie. The server must allow the page's exact origin. Default: `false`.
      */
     withCredentials?: boolean;
     /**
-     * the params for `connect` on the server; a function is called
-     * for each connection, and for each renewal of its credentials
+     * The connection's query parameters, or a function that
+     * returns them. The client calls the function for each connection and each token renewal.
      */
     params?: import("./params.js").Given<Params>;
     /**
-     * sent as a subprotocol, or as a header
-     * field with long polling; a function is called as for `params`
+     * The token, or a sync or async function
+     * that returns it. The client calls the function for each connection and each renewal, and passes `true` if the
+     * function must skip its cache. The token is sent as a WebSocket subprotocol, or in a header with long polling.
      */
     authToken?: import("./params.js").Given<string | null | undefined>;
     /**
-     * how many milliseconds a push waits for its reply; default 10,000
+     * How long a push, join or leave waits for its reply. Default: 10,000.
      */
     timeout?: number;
     /**
-     * how long an attempt to connect waits for its params, and again for the
-     * connection to open; then it fails and is repeated; default 20,000
+     * How long a connection attempt waits for its token and params, and then how long
+     * it waits for the connection to open. After that, the attempt fails and the client retries. Default: 20,000.
      */
     connectTimeoutMs?: number;
     /**
-     * default 30,000
+     * The time between heartbeats. Default: 30,000.
      */
     heartbeatIntervalMs?: number;
     /**
-     * how long the server may be silent after a heartbeat, unless it reads output
-     * that waited before the heartbeat; default: the interval. When the page is online again, the client sends an extra
-     * heartbeat, and waits a tenth of this time, at least 3 s
+     * How long the server may stay silent after a heartbeat, unless it's still
+     * reading data that was queued before the heartbeat. Default: `heartbeatIntervalMs`. When the browser comes back
+     * online, the client sends an extra heartbeat and waits a tenth of this time, but at least 3 seconds.
      */
     heartbeatTimeoutMs?: number;
     /**
-     * the delay before a reconnect; `tries` starts again at 1
-     * after a connection that lasted 5 s; default: random up to 500 ms, then doubling up to 8 s
+     * Returns the delay before a reconnect. `tries` starts at 1,
+     * and is reset after a connection that lasted 5 seconds. Default: a random delay of up to 500 ms, which doubles up to
+     * 8 seconds.
      */
     reconnectAfterMs?: (tries: number) => number;
     /**
-     * whether to reconnect after a Close with code 1000, which proxies
-     * send; default true
+     * Whether to reconnect after close code 1000, which can also come from
+     * a proxy. Default: `true`.
      */
     reconnectAfterNormalClose?: boolean;
     /**
-     * whether to reconnect while the page is hidden; default true; with `false`, it
-     * reconnects when the page is visible again
+     * Whether a hidden tab reconnects. With `false`, the client waits until the
+     * tab is visible again. Default: `true`.
      */
     reconnectWhenHidden?: boolean;
     /**
-     * whether channels get the messages that they have missed, without an option of their own;
-     * default true
+     * Whether channels receive the messages they missed, unless they have their own `history`
+     * option. Default: `true`.
      */
     history?: boolean;
     /**
-     * the delay before a rejoin; `tries` starts again at 1 after a
-     * join that lasted 5 s, and with each connection; default: `REJOIN_DELAYS` with jitter
+     * Returns the delay before a channel rejoins. `tries` starts at
+     * 1, and is reset with each connection and after a join that lasted 5 seconds. Default: `REJOIN_DELAYS` with jitter.
      */
     rejoinAfterMs?: (tries: number) => number;
     /**
-     * how many pushes each channel buffers while it is not joined; default 100
+     * How many pushes a channel buffers while it isn't joined. Default: 100.
      */
     maxBufferedPushes?: number;
     /**
-     * how many messages `socket.push` buffers while not connected; default 100
+     * How many messages `socket.push` buffers while disconnected. Default: 100.
      */
     maxBufferedMessages?: number;
     /**
-     * how many bytes the browser may buffer before pushes are refused; default 16 MiB;
-     * the channel of a refused push refuses later ones until the earlier ones have ended, and then joins again
+     * How many unsent bytes the browser may buffer. Default: 16 MiB. Above the limit,
+     * a push fails with `buffer_full`. Its channel then rejects further pushes until the earlier ones have completed, and
+     * rejoins.
      */
     maxBufferedBytes?: number;
     /**
-     * the protocol version: "2.0.0" by default, or "1.0.0"; others need `encode` and `decode`
+     * The protocol version, `"2.0.0"` or `"1.0.0"`. Any other version requires `encode` and
+     * `decode`. Default: `"2.0.0"`.
      */
     vsn?: string;
     /**
-     * default "arraybuffer"
+     * The WebSocket's `binaryType`. Default: `"arraybuffer"`.
      */
     binaryType?: "arraybuffer" | "blob";
     /**
-     * replaces the serializer's `encode`; ignored if the transport is `LongPoll`, as in
-     * phoenix.js
+     * Replaces the serializer's `encode`. As in phoenix.js, it's ignored if the transport is
+     * `LongPoll`.
      */
     encode?: Encode;
     /**
-     * replaces the serializer's `decode`; also ignored if the transport is `LongPoll`
+     * Replaces the serializer's `decode`. It's ignored if the transport is `LongPoll`.
      */
     decode?: Decode;
     /**
-     * gets the client's log, without credentials
+     * Receives each line of the client's log, with
+     * credentials removed.
      */
     logger?: (kind: string, message: string, data?: any) => void;
     /**
-     * whether to log to the console if there is no logger
+     * Whether to log to the console if there is no `logger`. Default: `false`.
      */
     debug?: boolean;
 };
 export type CallbackRef = any;
-/** @template {Route[]} [R=any] the server's routes, if their types are generated */
+/**
+ * A connection to the server, which carries any number of channels.
+ *
+ * ```js
+ * const socket = new Socket("/socket", { authToken: fetchToken });
+ * socket.connect();
+ * const channel = socket.channel("chat:1");
+ * channel.on("said", ({ text }) => console.log(text));
+ * channel.join();
+ * ```
+ *
+ * The socket reconnects automatically, rejoins its channels and renews its token. Create one socket per page.
+ * @template {Route[]} [R=any] the server's routes, if their types are generated
+ */
 export declare class Socket<R extends Route[] = any> {
     endPoint: string;
     /** @type {Transport} */
@@ -161,70 +181,103 @@ export declare class Socket<R extends Route[] = any> {
     /** @type {Connection | null} the current connection; messages from older ones are ignored */
     conn: Connection | null;
     /**
-     * @param {string} endPoint a path on this page's host such as `/socket`, or a complete URL; `/websocket` is added
+     * Creates a socket. It doesn't connect until you call `connect`.
+     * @param {string} endPoint A full URL, or a path on the page's host, such as `/socket`. The client appends
+     *   `/websocket`.
      * @param {SocketOptions} [options]
      */
     constructor(endPoint: string, options?: SocketOptions);
     /**
-     * Connects and stays connected until `disconnect`. If the endpoint is a path and there is no page, as in server-side
-     * rendering, this only calls the callbacks of `onError`.
-     * @param {import("./params.js").Given<Params>} [params] replace the params of the options
+     * Connects, and keeps reconnecting until you call `disconnect`.
+     *
+     * If the endpoint is a path and there is no page, as in server-side rendering, this method only runs the `onError`
+     * callbacks.
+     * @param {import("./params.js").Given<Params>} [params] Replaces the `params` option.
      */
     connect(params?: import("./params.js").Given<Params>): void;
     /**
-     * Disconnects, and does not reconnect until `connect` is called. The channels are kept and rejoin then. If pushes
-     * wait for a running join, the socket sends them first. `connect` ends that wait. `connect` and `reauth` fail the
-     * waiting pushes of channels that have left.
-     * @param {(() => void) | null} [callback] called when the connection is closed
-     * @param {number} [code] of the close frame
-     * @param {string} [reason] of the close frame
+     * Closes the connection and stops reconnecting. The socket keeps its channels, which rejoin on the next `connect`.
+     *
+     * If any pushes are waiting for a join that's in progress, the socket sends them before it disconnects. Calling
+     * `connect` ends that wait. If their channel has left in the meantime, `connect` and `reauth` fail those pushes.
+     * @param {(() => void) | null} [callback] Runs when the connection has closed.
+     * @param {number} [code] The close code.
+     * @param {string} [reason] The close reason.
      */
     disconnect(callback?: (() => void) | null, code?: number, reason?: string): void;
     /**
-     * Renews the socket's token after a change of the user's rights, and on the standalone server those of its channels.
-     * Calls their functions with `true`. Without a connection, or for a guest, the next connection gets the fresh tokens.
-     * If the token belongs to another user, the socket reconnects as that user. If a function fails, it is called again
-     * until it succeeds. To wait for the new token in all these cases, use `renewed`.
-     * @returns {Promise<boolean>} whether the server has renewed this connection in time; `onError` gets a refusal
+     * Renews the socket's token now, for example after the user's permissions have changed.
+     *
+     * The client calls your token function with `true`, so that it skips its cache, and calls it again until it succeeds.
+     * On the standalone server, the client also renews the tokens of its channels. If the socket is disconnected or the
+     * user is a guest, the next connection uses the new tokens. If the token belongs to another user, the socket
+     * reconnects as that user.
+     *
+     * To be sure that the socket is using the new token, await `renewed` instead of this method's result.
+     * @returns {Promise<boolean>} Whether the server accepted the new token in time on the current connection. The result
+     *   is also `false` if the socket has switched to another user. If the server rejects the token, `onError` reports
+     *   it.
      */
     reauth(): Promise<boolean>;
     /**
-     * Waits until the server has accepted the token that the latest `reauth` has asked for, in a renewal or for a new
-     * connection. From then on, the socket belongs to that token's user.
-     * @param {number} [timeout] milliseconds
-     * @returns {Promise<void>} rejects at `disconnect`, at a final refusal, and after the timeout; the socket keeps trying
-     *   after a timeout
+     * Waits until the server has accepted a token that was fetched after the latest `reauth`.
+     *
+     * ```js
+     * socket.reauth();
+     * await socket.renewed();
+     * ```
+     *
+     * The server can accept the token in a renewal or for a new connection. From then on, the socket belongs to that
+     * token's user.
+     * @param {number} [timeout] How long to wait, in milliseconds. Default: the socket's `timeout`.
+     * @returns {Promise<void>} Rejects with an `Error` if you disconnect, if the server's rejection is final, or if the
+     *   wait times out. After a timeout, the socket keeps trying, and you can call `renewed` again.
      */
     renewed(timeout?: number): Promise<void>;
     /**
+     * Creates a channel for a topic. Call the channel's `join` method to join the topic.
      * @template {import("./channel.js").Topic} [T=any] the messages of the topic, if the socket has no routes
      * @template {Topics<R>} [N=Topics<R>]
      * @param {N} topic
-     * @param {ChannelArguments<R, Messages<R, N, T>["join"]["payload"]>} rest the payload of the join, or a function that
-     *   is called for each join, and before its token expires; and `{history}`, which says which earlier
-     *   messages the channel gets
+     * @param {ChannelArguments<R, Messages<R, N, T>["join"]["payload"]>} rest The join payload and the options. The
+     *   payload can be a function, which the client calls for each join and before the payload's token expires. The
+     *   `history` option selects which earlier messages the channel receives: `false`, `true` or `{ last, at, self }`.
      * @returns {Channel<Messages<R, N, T>>}
      */
     channel<T extends import("./channel.js").Topic = any, N extends Topics<R> = Topics<R>>(topic: N, ...[params, options]: ChannelArguments<R, Messages<R, N, T>["join"]["payload"]>): Channel<Messages<R, N, T>>;
     /**
-     * Sends a message, or buffers it until the connection opens.
+     * Sends a raw message, or buffers it until the connection opens. To send an event, use `Channel.push` instead.
      * @param {Message} message
-     * @param {Channel} [_channel] the sending channel; only passed for applications that wrap this method
-     * @returns {boolean} false if the buffer is full
+     * @param {Channel} [_channel] The sending channel. It's passed only for applications that wrap this method.
+     * @returns {boolean} `false` if the buffer is full.
      */
     push(message: Message, _channel?: Channel): boolean;
-    /** @param {() => void} callback @returns {CallbackRef} */
+    /**
+     * Runs the callback whenever a connection opens. Returns a ref for `off`.
+     * @param {() => void} callback
+     * @returns {CallbackRef}
+     */
     onOpen(callback: () => void): CallbackRef;
     /**
+     * Runs the callback with the `code` and `reason` whenever a connection closes. Returns a ref for `off`.
      * @template {Closed} [E=Closed] code for phoenix.js may declare a `CloseEvent`
      * @param {(closed: E) => void} callback
      * @returns {CallbackRef}
      */
     onClose<E extends Closed = Closed>(callback: (closed: E) => void): CallbackRef;
     /**
+     * Runs the callback with `{ source, reason, cause }` whenever an error occurs. Returns a ref for `off`.
+     *
+     * The `reason` is one of the following:
+     *
+     * - `connection_error`: The connection or a connection attempt failed, or your token function threw during an
+     *   attempt.
+     * - `token_refused`: The server rejected even a fresh token. Ask the user to log in.
+     * - `reauth_error`: A token renewal failed.
+     * - `bad_message`: The client couldn't decode a message from the server.
      * @template [E={source: "transport", reason: string, cause?: any}] code for phoenix.js may declare another type
-     * @param {(error: E, transport: any, established: number) => void} callback the last argument is the number of
-     *   connections that have opened so far. The reason `token_refused` means that the server refuses even a fresh token.
+     * @param {(error: E, transport: any, established: number) => void} callback Its last argument is the number of
+     *   connections that have opened so far.
      * @returns {CallbackRef}
      */
     onError<E = {
@@ -232,36 +285,58 @@ export declare class Socket<R extends Route[] = any> {
         reason: string;
         cause?: any;
     }>(callback: (error: E, transport: any, established: number) => void): CallbackRef;
-    /** @param {(message: Message) => void} callback @returns {CallbackRef} */
+    /**
+     * Runs the callback for every message on every topic, including protocol messages. Returns a ref for `off`.
+     * @param {(message: Message) => void} callback
+     * @returns {CallbackRef}
+     */
     onMessage(callback: (message: Message) => void): CallbackRef;
-    /** @param {CallbackRef[]} refs of callbacks to remove */
+    /**
+     * Removes callbacks.
+     * @param {CallbackRef[]} refs The refs that `onOpen`, `onClose`, `onError` or `onMessage` returned.
+     */
     off(refs: CallbackRef[]): void;
     /**
-     * Measures a round trip to the server.
+     * Measures the round-trip time to the server, and passes it to the callback in milliseconds.
      * @param {(rttMs: number) => void} callback
-     * @returns {boolean} false if not connected
+     * @returns {boolean} `false` if the socket is disconnected.
      */
     ping(callback: (rttMs: number) => void): boolean;
+    /** Returns whether the connection is open. */
     isConnected(): boolean;
-    /** @returns {"connecting" | "open" | "closing" | "closed"} */
+    /**
+     * Returns the state of the connection.
+     * @returns {"connecting" | "open" | "closing" | "closed"}
+     */
     connectionState(): "connecting" | "open" | "closing" | "closed";
-    /** The URL of the latest connection. Before the first connection, it lacks params that come from a function. */
+    /**
+     * Returns the URL of the most recent connection. Before the first connection, the URL omits any params that come from
+     * a function.
+     */
     endPointURL(): string;
-    /** The scheme of the connection's URL: "ws" or "wss". */
+    /** Returns the scheme of the connection's URL, `"ws"` or `"wss"`. */
     protocol(): string;
     /** Creates a unique ref for a message. */
     makeRef(): string;
-    /** The transport for long polling, to which the socket falls back. */
+    /** Returns the long-polling transport that the socket falls back to. */
     getLongPollTransport(): typeof LongPoll;
-    /** Uses another transport from now on, and reconnects. @param {Transport} transport */
+    /**
+     * Switches to another transport and reconnects immediately.
+     * @param {Transport} transport
+     */
     replaceTransport(transport: Transport): void;
+    /** Returns whether logging is enabled. */
     hasLogger(): boolean;
     /**
+     * Passes a line to the socket's logger, if it has one.
      * @param {string} kind
      * @param {string} message
      * @param {any} [data]
      */
     log(kind: string, message: string, data?: any): void;
-    /** @param {Channel} channel is removed from the socket; `channel.leave` does this by itself */
+    /**
+     * Removes a channel from the socket. `Channel.leave` does this automatically.
+     * @param {Channel} channel
+     */
     remove(channel: Channel): void;
 }

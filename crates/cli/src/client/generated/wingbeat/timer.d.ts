@@ -9,8 +9,9 @@ export declare class Timer {
     /** Cancels the timer, but keeps the number of retries. */
     cancel(): void;
     /**
-     * Starts the timer for the next retry. Replaces a running one.
-     * @param {any} [retryAfterMs] the time that the server asks for; it is added to the delay, with up to 50 % more
+     * Starts the timer for the next retry, replacing any running timer.
+     * @param {any} [retryAfterMs] The delay that the server requested. It's increased by up to 50% and added to the usual
+     *   delay.
      */
     scheduleTimeout(retryAfterMs?: any): void;
 }

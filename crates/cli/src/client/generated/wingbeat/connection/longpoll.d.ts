@@ -32,6 +32,10 @@ export type Answer = {
      */
     binary?: string;
 };
+/**
+ * A transport that carries messages over ordinary HTTP requests, for networks that block WebSockets. To use it only
+ * when needed, set the socket's `longPollFallbackMs` option. To always use it, pass it as `transport`.
+ */
 export declare class LongPoll {
     /** No heartbeats are needed, because a poll fails if the server is gone. */
     skipHeartbeat: boolean;
