@@ -115,6 +115,10 @@ impl Board {
     /// Delays a callback now and then. During an `OutageKind::Callbacks`, the callback may also hang or panic.
     async fn stumble(&self, node: NodeId) {
         let time = world(|world| {
+            if let Some(time) = world.next_stall.take() {
+                world.note_fault(world.now + time, true);
+                return Some(time);
+            }
             if !world.is_hit(OutageKind::Callbacks) {
                 return Some(if world.random.chance(8) { world.random.within(1..40) } else { 0 });
             }

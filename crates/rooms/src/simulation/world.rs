@@ -35,6 +35,8 @@ pub(super) struct World {
     /// The percentage of payloads that are padded so much that they need several envelopes between nodes.
     pub(super) large_percent: u64,
     pub(super) routes_by_topic: bool,
+    /// How long the next callback of any room takes, if the script has decided that.
+    pub(super) next_stall: Option<Millis>,
     pub(super) links: Vec<NodeConnectivity>,
     pub(super) broker: LeaseBroker,
     pub(super) store: BoardStore,
@@ -127,6 +129,7 @@ impl World {
             now,
             large_percent: 0,
             routes_by_topic: false,
+            next_stall: None,
             links,
             broker,
             store,

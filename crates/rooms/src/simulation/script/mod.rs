@@ -17,6 +17,8 @@ use super::world::{Millis, OutageKind, World, world};
 use crate::RoomOptions;
 
 const MAX_NODES: usize = 3;
+/// One in this many schedules ends with a stalled room.
+const STALL_EVERY: u64 = 25;
 
 #[derive(Clone, Copy, Debug)]
 enum Mishap {
@@ -73,6 +75,9 @@ pub(super) fn run(seed: u64) -> Result<CaseCounts, BrokenRule> {
 pub(super) fn play(seed: u64) -> ScheduleRecord {
     let mut script = Script::new(SeededRandom::new(seed));
     script.play();
+    if seed % STALL_EVERY == STALL_EVERY - 1 {
+        script.stall_a_room();
+    }
     script.recover();
     drop(script);
     World::end()
@@ -154,6 +159,17 @@ impl Script {
                 self.act();
             }
         }
+    }
+
+    /// Blocks a room for longer than a call may wait, while all clients have further calls. By chance alone, a call
+    /// would hardly ever time out in the queue with another one behind it.
+    fn stall_a_room(&mut self) {
+        world(|world| world.next_stall = Some(7_000));
+        self.nodes[0].call(0);
+        self.pass(100);
+        (0..self.clients.len()).for_each(|index| self.burst(index));
+        self.pass(7_000);
+        world(|world| world.next_stall = None);
     }
 
     /// Lets a random client or route take one action, such as a call or a leave.
