@@ -7,7 +7,7 @@ use super::{Fault, GUIDE, Project, fault};
 const MAX_WORDS: usize = 3_000;
 
 /// Pages on which readers look up one section. Each has `MAX_REFERENCE_WORDS` as its limit.
-const LONG_REFERENCES: [&str; 4] = ["browser-reference.md", "environment.md", "protocol.md", "troubleshooting.md"];
+const LONG_REFERENCES: [&str; 3] = ["environment.md", "protocol.md", "troubleshooting.md"];
 const MAX_REFERENCE_WORDS: usize = 5_000;
 
 const SUMMARY: &str = "docs/guide/SUMMARY.md";
