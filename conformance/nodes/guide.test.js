@@ -33,13 +33,14 @@ function block(text) {
 
 const WINGBEAT = variable("WINGBEAT_BINARY");
 const settings = block("WINGBEAT_JWT_SECRET=").replaceAll("=SECRET", `=${"5e".repeat(32)}`);
-const env = Object.fromEntries(settings.trim().split("\n").map((line) => line.split("=")));
+const env = Object.fromEntries(settings.trim().split("\n").map((line) => /^(\w+)=(.*)$/.exec(line).slice(1)));
 
 /** A node with the options of the systemd unit. */
 class Unit {
-  /** @param {number} port @param {string} nats */
-  constructor(port, nats) {
-    const text = block("ExecStartPost=").replaceAll("%i", `${port}`).replace("nats://127.0.0.1", nats);
+  /** @param {number} port @param {number} apiPort @param {string} nats */
+  constructor(port, apiPort, nats) {
+    const unit = block("ExecStartPost=").replace(":1%i", `:${apiPort}`);
+    const text = unit.replaceAll("%i", `${port}`).replace("nats://127.0.0.1", nats);
     // A shorter drain time keeps the test short.
     this.text = text.replace(/--drain-time \d+s/, "--drain-time 2s");
   }
@@ -73,12 +74,13 @@ function nginxFile(http) {
 /** The configuration of each proxy from the guide, and how to run it in the foreground. */
 const PROXIES = {
   nginx: {
-    text: (port, http2Port) => {
+    text: (port, http2Port, apiPort) => {
       // Without TLS, one port cannot serve both versions of HTTP.
       const server = block("listen 443 ssl")
         .replace("listen 443 ssl", `listen 127.0.0.1:${port}; listen 127.0.0.1:${http2Port}`)
         .replace("http://unix:/run/wingbeat/http.sock", "http://nodes");
-      return nginxFile(`${block("upstream nodes")}${server}`);
+      const api = block("upstream wingbeat_api").replace(":4100", `:${apiPort}`);
+      return nginxFile(`${block("upstream nodes")}${server}${api}`);
     },
     options: (folder, file) => ["-p", folder, "-c", file],
   },
@@ -120,13 +122,16 @@ describe("the guide to deploying", { concurrency: true }, () => {
     test(`nodes are replaced behind ${name} as the guide says`, { skip, timeout: 120_000 }, async (t) => {
       const nats = await Broker.start(t, "nats");
       const ports = [await holdPort(), await holdPort()];
-      const units = ports.map((port) => new Unit(port, nats.url));
+      const apiPorts = [await holdPort(), await holdPort()];
+      const units = ports.map((port, index) => new Unit(port, apiPorts[index], nats.url));
       t.after(() => {
         for (const { child } of units) child?.kill("SIGKILL");
       });
       await Promise.all(units.map((unit) => unit.start()));
       const http2Port = await holdPort();
-      const configure = (port) => PROXIES[name].text(port, http2Port).replaceAll(/\b400([12])\b/g, (_, node) => `${ports[node - 1]}`);
+      const apiPort = await holdPort();
+      const portOf = (_, isApi, node) => `:${(isApi ? apiPorts : ports)[node - 1]}`;
+      const configure = (port) => PROXIES[name].text(port, http2Port, apiPort).replaceAll(/:(1?)400([12])\b/g, portOf);
       const address = await startProxy(t, name, configure);
 
       const token = execFileSync(WINGBEAT, ["token", "jwt", '{"sub": "7"}'], { env, encoding: "utf8" }).trim();
@@ -138,7 +143,9 @@ describe("the guide to deploying", { concurrency: true }, () => {
       await Promise.all(listeners.map(({ joined }) => joined));
 
       let said = 0;
-      const sayOn = async (port, count) => {
+      const sayOn = async (node, count) => {
+        // The guide has a proxy for the API only with nginx.
+        const port = name === "nginx" ? apiPort : apiPorts[node];
         const headers = { Authorization: `Bearer ${env.WINGBEAT_API_KEY}` };
         for (let left = count; left > 0; left -= 1) {
           const body = JSON.stringify({ topic: "inbox:7", event: "said", payload: { n: ++said } });
@@ -147,8 +154,8 @@ describe("the guide to deploying", { concurrency: true }, () => {
         }
       };
       for (const [index, unit] of units.entries()) {
-        const other = ports[1 - index];
-        await sayOn(ports[index], 10);
+        const other = 1 - index;
+        await sayOn(index, 10);
         const stopped = unit.stop();
         await sayOn(other, 50);
         await stopped;
@@ -159,6 +166,19 @@ describe("the guide to deploying", { concurrency: true }, () => {
       assert.deepEqual(listeners.map((listener) => listener.fault(said)).filter(Boolean), []);
       const recovered = listeners.filter(({ states }) => states.includes("recovered")).length;
       assert.ok(recovered >= listeners.length / 2, `only ${recovered} clients had to come back`);
+
+      const poller = new Socket(`http://${address}/socket`, { transport: LongPoll, authToken: token });
+      t.after(() => poller.disconnect());
+      poller.connect();
+      const inbox = poller.channel("inbox:7");
+      const polled = new Promise((resolve) => inbox.on("said", resolve));
+      await inbox.join().answer();
+      await sayOn(0, 1);
+      assert.deepEqual(await polled, { n: said }, "long polling works behind the proxy");
+
+      const headers = { Authorization: `Bearer ${env.WINGBEAT_API_KEY}` };
+      const outside = await fetch(`http://${address}/api/broadcast`, { method: "POST", headers, body: "{}" });
+      assert.equal(outside.status, 404, "the API is not public");
     });
   }
 });

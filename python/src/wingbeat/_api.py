@@ -41,8 +41,9 @@ class Api:
     responds again. This keeps an outage from tying up your web workers. Calls that remove users always get the full
     timeout, and so does the first call after a minute without a timeout.
 
-    **Concurrent calls.** An `Api` sends up to 32 requests at a time, and further calls wait in order. Calls that remove
-    users can take a second each, so they have a separate limit of 128 and never hold up a broadcast.
+    **Concurrent calls.** An `Api` sends up to 32 requests at a time and queues the rest, so concurrent broadcasts can
+    arrive in any order. Calls that remove users can take a second each, so they have a separate limit of 128 and never
+    hold up a broadcast.
 
     A call's timeout starts when its turn comes. If the server stops responding, calls that have waited longer than the
     timeout fail without being sent. If a burst exceeds the server's rate limit, its calls keep retrying for up to 60
@@ -71,8 +72,8 @@ class Api:
         The call succeeds even if no one has joined. A payload that JSON can't represent, such as one that contains
         `NaN` or a set, raises an error before anything is sent.
 
-        A retry doesn't send the message twice, unless the topic has no history and the retry reaches a different or
-        restarted node.
+        Each attempt carries the same idempotency key, so the server recognizes a retry and doesn't send the message
+        again.
         """
         self._backend.get().run(operations.broadcast(topics, event, payload, self._settings.encoder))
 
