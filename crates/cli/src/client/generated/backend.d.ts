@@ -30,8 +30,8 @@ export type Ending = import("./backend/lifecycle.js").Ending;
  *
  * ## Concurrent calls
  *
- * An `Api` sends up to 32 requests at a time, and further calls wait in order. Calls that remove users can take a
- * second each, so they have a separate limit of 128 and never hold up a broadcast.
+ * An `Api` sends up to 32 requests at a time and queues the rest, so concurrent broadcasts can arrive in any order.
+ * Calls that remove users can take a second each, so they have a separate limit of 128 and never hold up a broadcast.
  *
  * A call's timeout starts when its turn comes. If the server stops responding, calls that have waited longer than the
  * timeout fail without being sent. If a burst exceeds the server's rate limit, its calls keep retrying for up to 60
