@@ -87,6 +87,15 @@ impl Peer {
         !is_empty || !self.input.is_empty()
     }
 
+    /// Has this peer's system acknowledge the data that it has received.
+    pub fn acknowledge(&self) {
+        #[cfg(target_os = "linux")]
+        socket2::SockRef::from(&self.stream).set_tcp_quickack(true).expect("an option");
+        // Other systems cannot be asked to, but they delay an ACK by at most 200 ms.
+        #[cfg(not(target_os = "linux"))]
+        std::thread::sleep(std::time::Duration::from_millis(250));
+    }
+
     /// Sends a FIN, after which the peer sends nothing more.
     pub fn hang_up(&self) {
         self.stream.shutdown(Shutdown::Write).expect("connected");

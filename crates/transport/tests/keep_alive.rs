@@ -81,14 +81,14 @@ fn a_peer_that_only_listens_outlasts_every_idle_timeout_until_it_stops_answering
             }
             clock.advance(timeout - MS_100);
             assert!(events.rest().is_empty(), "{timeout:?} is not over");
-            // The peer's system acknowledges the Pings by the real clock, and that counts as reading.
-            let closed = loop {
-                clock.advance(interval);
-                if let Some(Event::Closed(closed)) = events.within(Duration::ZERO) {
-                    break closed;
-                }
-            };
-            assert_eq!(closed.cause, Cause::Idle);
+            // A delayed ACK follows the real clock. If it arrived only after the server's next check, the server would
+            // take it for reading.
+            let event = (0..100).find_map(|_| {
+                peer.acknowledge();
+                clock.advance(interval / 2);
+                events.within(Duration::ZERO)
+            });
+            assert!(matches!(&event, Some(Event::Closed(closed)) if closed.cause == Cause::Idle), "{event:?}");
         }
     }
 }
