@@ -21,7 +21,7 @@ jobs:
       # The API docs are built with clippy and fail at a warning, so the compiler is `PINNED_RUST` of test.yml.
       - uses: dtolnay/rust-toolchain@master
         with:
-          toolchain: "1.95"
+          toolchain: "1.100"
           components: clippy
       - uses: Swatinem/rust-cache@v2
       - run: cargo xtask book --build --source-url "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_SHA"

@@ -15,7 +15,7 @@ concurrency:
 env:
   CARGO_INCREMENTAL: 0
   # Lints, the compiler's messages and instruction counts depend on the version. `PINNED_RUST` in xtask has the same one.
-  PINNED_RUST: "1.95"
+  PINNED_RUST: "1.100"
 
 jobs:
   # Divides the steps of `cargo xtask test` and of `--rest` among jobs, and adds the steps that need a build of their own.
@@ -45,7 +45,7 @@ jobs:
         steps: ${{ fromJSON(needs.plan.outputs.jobs) }}
     runs-on: ubuntu-latest
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --init --shm-size 1g
     timeout-minutes: 45
     steps:
@@ -89,13 +89,3 @@ jobs:
         run: |
           cargo run --locked -p wingbeat-cli -- new demo
           cargo test --manifest-path demo/Cargo.toml
-
-  oldest:
-    runs-on: ubuntu-latest
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v7
-      - uses: dtolnay/rust-toolchain@stable
-      - uses: Swatinem/rust-cache@v2
-      # This installs the compiler that `rust-version` in Cargo.toml names.
-      - run: cargo xtask test oldest

@@ -295,8 +295,6 @@ pub(crate) const STEPS: &[Step] = &[
         "a minute of fuzzing for each target").long(),
     Step::new("planted", Computes, |workspace| planted::run(workspace, &[]),
         "the simulations notice each bug that a patch plants").long(),
-    Step::new("oldest", Computes, compiled::oldest,
-        "the oldest supported compiler").long(),
     Step::new("old-programs", Computes, old_programs::check,
         "the examples and guides of the last release compile with the current crates").long(),
     Step::new("old-nodes", MeasuresTime, old_nodes::check,

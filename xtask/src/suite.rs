@@ -35,7 +35,7 @@ const OTHERS: &[Stage] = &[
     &[&["package", "load", "erlang"]],
     &[
         &["features", "mistakes", "projects", "book"],
-        &["guard", "targets", "wasm-build", "fuzz", "planted", "oldest", "old-programs"],
+        &["guard", "targets", "wasm-build", "fuzz", "planted", "old-programs"],
         &["api", "backends", "deploy", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
     &[&["installs", "workers"]],

@@ -23,7 +23,7 @@ pub(crate) const PROTOCOL_TESTS: &str = "protocol";
 const STARTED_EXAMPLES: [&str; 3] = ["board", "hello", "replay"];
 
 /// The compiler whose messages and instruction counts are recorded. `.github/workflows/test.yml` installs it.
-pub(crate) const PINNED_RUST: &str = "1.95";
+pub(crate) const PINNED_RUST: &str = "1.100";
 
 /// The project's folder, and settings for commands that run in it.
 #[derive(Clone, Debug)]

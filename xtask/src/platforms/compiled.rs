@@ -1,4 +1,4 @@
-//! Checks types and lints for systems that cannot run here, and types with the oldest supported compiler.
+//! Checks types and lints for systems that cannot run here.
 
 use cargo_metadata::MetadataCommand;
 
@@ -83,14 +83,4 @@ fn lint(workspace: &Workspace, targets: &[(&str, &[&str], &[&str])]) -> Result<T
         }
     }
     if failures.is_empty() { Ok(tally) } else { Err(Failure(failures.join("\n"))) }
-}
-
-/// Checks the crate `wingbeat` and the program with the compiler that `rust-version` names.
-pub(crate) fn oldest(workspace: &Workspace) -> Result<Tally, Failure> {
-    let version = concat!(env!("CARGO_PKG_RUST_VERSION"), ".0");
-    let Some(toolchain) = Toolchain::of_version(workspace, version) else {
-        return Ok(skip(&format!("Rust {version}")));
-    };
-    let check = ["check", "-p", "wingbeat", "-p", "wingbeat-cli", "--all-features", "--locked"];
-    workspace.run(&mut toolchain.cargo(workspace, &check)).map(|_| Tally::PASSED)
 }

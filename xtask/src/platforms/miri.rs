@@ -14,7 +14,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     }
     let test =
         ["miri", "test", "--quiet", "--lib", "--locked", "-p", "wingbeat-websocket", "-p", "wingbeat-phoenix", "--"];
-    let mut miri = Toolchain::Rustup("nightly".to_owned()).cargo(workspace, &test);
+    let mut miri = Toolchain::Nightly.cargo(workspace, &test);
     // Miri detects only the processor features that are enabled at compile time. This flag makes it test the AVX2 code.
     miri.env("RUSTFLAGS", "-C target-feature=+avx2");
     Ok(Tally::of(&workspace.run(miri.args(MODULES))?))
