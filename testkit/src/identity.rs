@@ -5,6 +5,8 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use der::asn1::{Any, BitString};
+use der::{Decode as _, Encode as _, Tag, Tagged as _};
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -89,4 +91,19 @@ pub fn crypto_provider() -> CryptoProvider {
     #[allow(deprecated, reason = "rustls deprecates ring, but aws-lc-rs is slower to build")]
     let provider = ring::default_provider();
     CryptoProvider { kx_groups: vec![ring::kx_group::X25519, ring::kx_group::SECP256R1], ..provider }
+}
+
+/// Turns a certificate in DER into one of X.509 version 1, which has no extensions, and signs it with `issuer`.
+pub fn to_version_1(certificate: &[u8], issuer: &impl rcgen::SigningKey) -> Vec<u8> {
+    let convert = || {
+        let mut parts = Vec::<Any>::from_der(certificate)?;
+        let mut fields: Vec<Any> = parts[0].decode_as()?;
+        // RFC 5280 §4.1: only the version and the fields of later versions have such tags.
+        fields.retain(|field| !matches!(field.tag(), Tag::ContextSpecific { .. }));
+        let signature = issuer.sign(&fields.to_der()?).expect("a key that signs");
+        parts[0] = Any::encode_from(&fields)?;
+        parts[2] = Any::encode_from(&BitString::from_bytes(&signature)?)?;
+        parts.to_der()
+    };
+    convert().expect("a certificate")
 }

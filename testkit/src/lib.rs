@@ -35,7 +35,7 @@ mod wait;
 pub use background::Background;
 pub use folder::Folder;
 pub use http::{Response, ask, ask_to_end, dial, read_some, upgrade};
-pub use identity::{Identity, crypto_provider};
+pub use identity::{Identity, crypto_provider, to_version_1};
 pub use log_buffer::{LogBuffer, is_slow_turn};
 pub use peer::Peer;
 pub use process::Process;

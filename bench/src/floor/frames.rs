@@ -122,16 +122,14 @@ fn move_unmasked(bytes: &mut [u8], payload: Range<usize>, to: usize, key: [u8; 4
 /// XORs `payload` with `key` (RFC 6455 §5.3) in blocks of 32 bytes, which the compiler turns into SIMD instructions.
 fn unmask(payload: &mut [u8], key: [u8; 4]) {
     let mut wide = [0; 32];
-    for four in wide.chunks_exact_mut(4) {
-        four.copy_from_slice(&key);
-    }
-    let mut chunks = payload.chunks_exact_mut(32);
-    for chunk in &mut chunks {
+    wide.as_chunks_mut().0.fill(key);
+    let (chunks, rest) = payload.as_chunks_mut::<32>();
+    for chunk in chunks {
         for (byte, key) in chunk.iter_mut().zip(wide) {
             *byte ^= key;
         }
     }
-    for (byte, key) in chunks.into_remainder().iter_mut().zip(wide) {
+    for (byte, key) in rest.iter_mut().zip(wide) {
         *byte ^= key;
     }
 }

@@ -45,7 +45,7 @@ impl LogThrottle {
     fn admit_at(&self, now: Instant) -> Option<u64> {
         let now = self.since_first(now);
         let next = |next_at| (next_at <= now).then(|| now.saturating_add(nanos(self.period)));
-        if self.next_at.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok() {
+        if self.next_at.try_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok() {
             return Some(self.suppressed.swap(0, Ordering::Relaxed));
         }
         self.suppressed.fetch_add(1, Ordering::Relaxed);

@@ -138,7 +138,7 @@ async fn the_end_of_a_join_drops_its_handlers_and_no_others() {
         client.send(json!([other_ref, null, "room:2", "phx_ask", { "id": 1, "event": "slow", "payload": 1 }])).await;
         ask(&mut client, &join_ref, 2, "hang", json!(null)).await;
         let dropped = reports.recv().await.unwrap();
-        let mut client = Some(client).filter(|_| ending != "lost connection");
+        let mut client = (ending != "lost connection").then_some(client);
         match (ending, &mut client) {
             ("leave", Some(client)) => {
                 channel.leave();

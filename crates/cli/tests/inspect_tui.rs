@@ -52,7 +52,7 @@ fn cl_in2_tui_without_colours_nothing_is_lost() {
     screen.see("following");
     screen.see("↑ text");
     let (rows, columns) = screen.cells().size();
-    let cells = (0..rows).flat_map(|row| (0..columns).map(move |column| (row, column)));
+    let cells = (0..rows.get()).flat_map(|row| (0..columns.get()).map(move |column| (row, column)));
     let colours = cells.filter_map(|(row, column)| screen.cells().cell(row, column)).map(vt100::Cell::fgcolor);
     assert!(colours.into_iter().all(|colour| colour == vt100::Color::Default));
     screen.press("q");

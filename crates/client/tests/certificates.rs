@@ -3,15 +3,11 @@
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use rcgen::{
-    BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, SanType, SigningKey as _, date_time_ymd,
-};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, SanType, date_time_ymd};
 use rustls::crypto::ring;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ALL_VERSIONS, ServerConfig};
 use wingbeat_client::TlsOptions;
-use x509_cert::der::asn1::BitString;
-use x509_cert::der::{Decode as _, Encode as _};
 
 use crate::dialing::{connect, trusting};
 
@@ -38,12 +34,7 @@ impl Certificate {
 
     fn version_1(issuer: &Self) -> Self {
         let own = Self::new(HOST, Some(issuer), |_| {});
-        let mut parsed = x509_cert::Certificate::from_der(&own.der).unwrap();
-        parsed.tbs_certificate.version = x509_cert::Version::V1;
-        parsed.tbs_certificate.extensions = None;
-        let signature = issuer.key.sign(&parsed.tbs_certificate.to_der().unwrap()).unwrap();
-        parsed.signature = BitString::from_bytes(&signature).unwrap();
-        Self { der: parsed.to_der().unwrap(), ..own }
+        Self { der: wingbeat_testkit::to_version_1(&own.der, &issuer.key), ..own }
     }
 
     fn pem(&self) -> String {

@@ -171,7 +171,6 @@ impl<E: Engine> Link<E> {
     }
 
     /// Waits until the broker has all earlier broadcasts and subscriptions, or cannot be reached.
-    #[must_use]
     pub fn flush(&self) -> BoxFuture<'static, ()> {
         let shared = self.shared.clone();
         Box::pin(async move {

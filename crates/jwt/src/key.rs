@@ -19,11 +19,13 @@ pub struct Key {
 
 impl Key {
     /// Creates a key without `kid` for HS256, HS384 and HS512.
+    ///
+    /// # Panics
+    ///
+    /// Panics if `secret` is empty. Check it against [`MIN_SECRET_BYTES`] first.
     pub fn secret(secret: &[u8]) -> Self {
-        Self {
-            hs256: Some(hmac::Key::new(hmac::HMAC_SHA256, secret)),
-            ..Self::unnamed(DecodingKey::from_secret(secret))
-        }
+        let key = DecodingKey::from_secret(secret).expect("the caller has checked the length");
+        Self { hs256: Some(hmac::Key::new(hmac::HMAC_SHA256, secret)), ..Self::unnamed(key) }
     }
 
     pub(crate) fn unnamed(key: DecodingKey) -> Self {

@@ -3,7 +3,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use der::{Tag, TagNumber};
+use der::{Encode as _, Tag, TagNumber};
 use jsonwebtoken::DecodingKey;
 use wingbeat_base::pem::{self, PemError};
 
@@ -112,7 +112,7 @@ fn key_info(mut values: Der<'_>) -> Option<ParsedKey> {
 /// the subject.
 fn key_info_of_certificate(mut values: Der<'_>) -> Option<Der<'_>> {
     let mut signed = values.take(Tag::Sequence)?;
-    signed.take(TagNumber::N0.context_specific(true));
+    signed.take(TagNumber(0).context_specific(true));
     for tag in [Tag::Integer, Tag::Sequence, Tag::Sequence, Tag::Sequence, Tag::Sequence] {
         signed.take(tag)?;
     }
@@ -127,7 +127,7 @@ impl Der<'_> {
     /// Removes the next value and returns its content, if it has this tag and is shorter than 64 KiB.
     fn take(&mut self, tag: Tag) -> Option<Self> {
         // A length may have more bytes than it needs (X.690 §8.1.3.5), which `der::Length` refuses.
-        let (length, rest) = match self.0.strip_prefix(&[tag.octet()])? {
+        let (length, rest) = match self.0.strip_prefix(tag.encode_to_slice(&mut [0]).ok()?)? {
             [length @ ..=0x7F, rest @ ..] | [0x81, length, rest @ ..] => (usize::from(*length), rest),
             [0x82, high, low, rest @ ..] => (usize::from(u16::from_be_bytes([*high, *low])), rest),
             _ => return None,

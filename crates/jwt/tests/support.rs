@@ -78,7 +78,7 @@ impl Signer {
     }
 
     pub(crate) fn secret(kid: &'static str, secret: &str) -> Self {
-        Self::of(kid, Algorithm::HS256, EncodingKey::from_secret(secret.as_bytes()), "")
+        Self::of(kid, Algorithm::HS256, EncodingKey::from_secret(secret.as_bytes()).unwrap(), "")
     }
 
     fn of(kid: &'static str, algorithm: Algorithm, key: EncodingKey, pem: &str) -> Self {

@@ -6,17 +6,12 @@ use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rcgen::{
-    BasicConstraints, CertificateParams, DnType, GeneralSubtree, IsCa, Issuer, KeyPair, NameConstraints,
-    SigningKey as _,
-};
+use rcgen::{BasicConstraints, CertificateParams, DnType, GeneralSubtree, IsCa, Issuer, KeyPair, NameConstraints};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_channels::{Config, Endpoint, not_found};
 use wingbeat_engine::testing::{HeldPort, Server};
 use wingbeat_postgres::Postgres;
-use x509_cert::der::asn1::BitString;
-use x509_cert::der::{Decode as _, Encode as _};
 
 /// This limit only ends a test that hangs. Without optimisation, a login with SCRAM takes seconds on a busy machine.
 const CONNECT_SECONDS: u64 = 120;
@@ -87,12 +82,7 @@ impl Identity {
     /// Creates a certificate of X.509 version 1, as `openssl x509 -req` does before OpenSSL 3.2.
     fn version_1(common_name: &str, issuer: &Self, change: fn(&mut CertificateParams)) -> Self {
         let identity = Self::new(common_name, Some(issuer), change);
-        let mut certificate = x509_cert::Certificate::from_der(&identity.der).unwrap();
-        certificate.tbs_certificate.version = x509_cert::Version::V1;
-        certificate.tbs_certificate.extensions = None;
-        let signature = issuer.key.sign(&certificate.tbs_certificate.to_der().unwrap()).unwrap();
-        certificate.signature = BitString::from_bytes(&signature).unwrap();
-        Self { der: certificate.to_der().unwrap(), ..identity }
+        Self { der: wingbeat_testkit::to_version_1(&identity.der, &issuer.key), ..identity }
     }
 
     fn save(&self, server: &Server, name: &str) {

@@ -266,7 +266,7 @@ impl RealtimeState {
     pub(crate) fn permit(self: &Arc<Self>) -> Option<UserPermit> {
         let max = self.limits.max_concurrent_users;
         let taken =
-            self.users.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |users| (users < max).then_some(users + 1));
+            self.users.try_update(Ordering::Relaxed, Ordering::Relaxed, |users| (users < max).then_some(users + 1));
         taken.ok().map(|_| UserPermit(self.clone()))
     }
 }

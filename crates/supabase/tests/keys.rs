@@ -202,9 +202,9 @@ fn the_kid_of_a_token_selects_the_public_key() {
         assert_eq!(keys.verify(&signed(kid, Algorithm::ES256, &key, &claims)).map(drop), Err(expected));
     }
     // If a token names a public key but is signed with a secret, only the secret counts.
-    let secret = EncodingKey::from_secret(SECRET.as_bytes());
+    let secret = EncodingKey::from_secret(SECRET.as_bytes()).unwrap();
     assert!(keys.verify(&signed(Some("k1"), Algorithm::HS256, &secret, &claims)).is_ok());
-    let public = EncodingKey::from_secret(&pair.public_key_raw().repeat(2));
+    let public = EncodingKey::from_secret(&pair.public_key_raw().repeat(2)).unwrap();
     let confused = signed(Some("k1"), Algorithm::HS256, &public, &claims);
     assert_eq!(keys.verify(&confused).map(drop), Err(TokenError::Signature));
     assert!(matches!(keys.with_jwks("{}"), Err(KeyError::NoSet(_))));
@@ -213,7 +213,8 @@ fn the_kid_of_a_token_selects_the_public_key() {
 #[test]
 fn the_secret_does_not_stand_in_for_a_key_that_the_token_names() {
     let set = json!({ "keys": [{ "kty": "oct", "kid": "k1", "alg": "HS256", "k": "eHh4".repeat(11) }] });
-    let (keys, secret) = (keys().with_jwks(&set.to_string()).unwrap(), EncodingKey::from_secret(SECRET.as_bytes()));
+    let (keys, secret) =
+        (keys().with_jwks(&set.to_string()).unwrap(), EncodingKey::from_secret(SECRET.as_bytes()).unwrap());
     let claims = json!({ "role": "anon", "exp": now() + 600 });
     for algorithm in [Algorithm::HS256, Algorithm::HS512] {
         assert!(keys.verify(&signed(Some("k1"), algorithm, &secret, &claims)).is_err(), "{algorithm:?}");
@@ -226,7 +227,7 @@ fn the_secret_does_not_stand_in_for_a_key_that_the_token_names() {
 fn a_token_with_a_critical_extension_is_refused() {
     let header = Header { crit: Some(vec!["x".to_owned()]), ..Header::default() };
     let claims = json!({ "role": "anon", "exp": now() + 600 });
-    let token = encode(&header, &claims, &EncodingKey::from_secret(SECRET.as_bytes())).unwrap();
+    let token = encode(&header, &claims, &EncodingKey::from_secret(SECRET.as_bytes()).unwrap()).unwrap();
     assert_eq!(keys().verify(&token).map(drop), Err(TokenError::Malformed));
 }
 
@@ -234,7 +235,8 @@ fn a_token_with_a_critical_extension_is_refused() {
 #[test]
 fn a_key_verifies_only_tokens_that_it_is_meant_for() {
     let claims = json!({ "role": "anon", "exp": now() + 600 });
-    let token = signed(Some("k1"), Algorithm::HS256, &EncodingKey::from_secret("xxx".repeat(11).as_bytes()), &claims);
+    let token =
+        signed(Some("k1"), Algorithm::HS256, &EncodingKey::from_secret("xxx".repeat(11).as_bytes()).unwrap(), &claims);
     let other = json!({ "kty": "oct", "kid": "k2", "k": "eXl5".repeat(11) });
     for (field, value, is_accepted) in [
         ("use", json!("sig"), true),

@@ -33,7 +33,6 @@ impl Tokens {
     /// # Errors
     /// Returns the same errors as [`verify`](Self::verify). A token that is signed but not encrypted is
     /// [`Invalid`](TokenError::Invalid).
-    #[expect(single_use_lifetimes, reason = "an argument of `impl` type cannot leave it out")]
     pub fn decrypt<'t, T: DeserializeOwned>(
         &self,
         salt: &str,
@@ -46,7 +45,6 @@ impl Tokens {
     ///
     /// # Errors
     /// Returns the same errors as [`decrypt`](Self::decrypt).
-    #[expect(single_use_lifetimes, reason = "an argument of `impl` type cannot leave it out")]
     pub fn decrypt_with<'t, T: DeserializeOwned>(
         &self,
         salt: &str,
@@ -60,7 +58,6 @@ impl Tokens {
     ///
     /// # Errors
     /// Returns the same errors as [`decrypt`](Self::decrypt).
-    #[expect(single_use_lifetimes, reason = "an argument of `impl` type cannot leave it out")]
     pub fn decrypt_dated<'t, T: DeserializeOwned>(
         &self,
         salt: &str,

@@ -121,7 +121,6 @@ impl Tokens {
     /// # Errors
     /// Returns a [`TokenError`] if the token is missing or not valid. A token whose data isn't a `T` is
     /// [`Invalid`](TokenError::Invalid).
-    #[expect(single_use_lifetimes, reason = "an argument of `impl` type cannot leave it out")]
     pub fn verify<'t, T: DeserializeOwned>(
         &self,
         salt: &str,
@@ -134,7 +133,6 @@ impl Tokens {
     ///
     /// # Errors
     /// Returns the same errors as [`verify`](Self::verify).
-    #[expect(single_use_lifetimes, reason = "an argument of `impl` type cannot leave it out")]
     pub fn verify_with<'t, T: DeserializeOwned>(
         &self,
         salt: &str,
@@ -148,7 +146,6 @@ impl Tokens {
     ///
     /// # Errors
     /// Returns the same errors as [`verify`](Self::verify).
-    #[expect(single_use_lifetimes, reason = "an argument of `impl` type cannot leave it out")]
     pub fn verify_dated<'t, T: DeserializeOwned>(
         &self,
         salt: &str,

@@ -23,6 +23,6 @@ impl SharedBucket {
             let mut bucket = Bucket(full_at);
             bucket.take(refill, count, now).ok().map(|()| bucket.0)
         };
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok()
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok()
     }
 }

@@ -94,8 +94,8 @@ impl Refs {
 
     pub(crate) fn next(&self) -> PhxRef {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as u64;
-        let last = self.last.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |last| Some(now.max(last + 1)));
-        // `fetch_update` returns the previous value, so compute the stored one again.
+        let last = self.last.try_update(Ordering::Relaxed, Ordering::Relaxed, |last| Some(now.max(last + 1)));
+        // `try_update` returns the previous value, so compute the stored one again.
         PhxRef::new(now.max(last.unwrap_or_default() + 1), self.node)
     }
 }

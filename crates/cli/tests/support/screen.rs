@@ -1,6 +1,7 @@
 //! Runs the binary in a simulated terminal.
 
 use std::io::{Read as _, Write as _};
+use std::num::NonZeroU16;
 use std::process::Child;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
@@ -53,7 +54,7 @@ impl Screen {
                 }
             }
         });
-        Self { child, keyboard, output, shown: vt100::Parser::new(ROWS, COLUMNS, 1000) }
+        Self { child, keyboard, output, shown: vt100::Parser::new(positive(ROWS), positive(COLUMNS), 1000) }
     }
 
     pub(crate) fn press(&mut self, keys: &str) {
@@ -62,7 +63,7 @@ impl Screen {
 
     /// Changes the size of the terminal.
     pub(crate) fn resize(&mut self, rows: u16, columns: u16) {
-        self.shown.screen_mut().set_size(rows, columns);
+        self.shown.screen_mut().set_size(positive(rows), positive(columns));
         self.keyboard.resize(Size::new(rows, columns)).expect("a size");
     }
 
@@ -113,4 +114,8 @@ impl Drop for Screen {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
+}
+
+fn positive(size: u16) -> NonZeroU16 {
+    NonZeroU16::new(size).expect("a size above 0")
 }

@@ -33,7 +33,10 @@ pub(super) async fn publish_in_a_cluster() -> Option<Vec<Case>> {
                 for client in &mut clients {
                     assert_eq!(client.json().await, json!([null, null, topic, event, {}]));
                 }
-                cases.extend(Some(next_case(&mut wire, topic, event, "#{}")).filter(|_| event != "theirs"));
+                let case = next_case(&mut wire, topic, event, "#{}");
+                if event != "theirs" {
+                    cases.push(case);
+                }
             }
             let _tracked = b.handle.track(topic, "ann", json!({})).unwrap();
             assert!(clients[1].json().await[4]["joins"]["ann"].is_object());

@@ -83,7 +83,7 @@ impl Identity {
             && let Ok(own) = Certificate::from_der(own)
             && let Some(public_key) = key.public_key()
             && let Ok(public_key) = SubjectPublicKeyInfoOwned::from_der(&public_key)
-            && public_key.subject_public_key != own.tbs_certificate.subject_public_key_info.subject_public_key
+            && public_key.subject_public_key != own.tbs_certificate().subject_public_key_info().subject_public_key
         {
             return Err(InconsistentKeys::KeyMismatch.into());
         }

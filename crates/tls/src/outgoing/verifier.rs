@@ -20,7 +20,7 @@ use x509_cert::der::oid::db::rfc4519::COMMON_NAME;
 use x509_cert::der::{Decode as _, Encode as _, EncodeValue as _};
 use x509_cert::ext::pkix::{BasicConstraints, NameConstraints, SubjectAltName};
 use x509_cert::spki::AlgorithmIdentifierOwned;
-use x509_cert::{Certificate, TbsCertificate, Version};
+use x509_cert::{Certificate, Version};
 
 use super::system;
 
@@ -90,7 +90,7 @@ impl CertificateVerifier {
             if !is_private || !self.has_issuer_in(roots, &certificate) {
                 return Err(CertificateError::UnknownIssuer.into());
             }
-            return Ok(check_dates(&certificate.tbs_certificate, now)?);
+            return Ok(check_dates(&certificate, now)?);
         }
         let certificate = ParsedCertificate::try_from(der)?;
         let mut store = RootCertStore::empty();
@@ -119,13 +119,13 @@ impl CertificateVerifier {
     /// Whether one of the `roots` has signed the certificate. This function cannot check name constraints, so a root
     /// that has them does not count.
     fn has_issuer_in(&self, roots: &[CertificateDer<'_>], certificate: &Certificate) -> bool {
-        let Ok(signed) = certificate.tbs_certificate.to_der() else { return false };
+        let Ok(signed) = certificate.tbs_certificate().to_der() else { return false };
         let mut algorithms = self.algorithms.all.to_vec();
-        algorithms.retain(|algorithm| is_algorithm(&certificate.signature_algorithm, &algorithm.signature_alg_id()));
-        let roots = roots.iter().filter(|der| may_issue(der) && is_unconstrained(der)).flat_map(parse);
-        roots.map(|root| root.tbs_certificate).any(|root| {
-            root.subject == certificate.tbs_certificate.issuer
-                && has_signed(&root, &algorithms, &signed, certificate.signature.raw_bytes())
+        algorithms.retain(|algorithm| is_algorithm(certificate.signature_algorithm(), &algorithm.signature_alg_id()));
+        let mut roots = roots.iter().filter(|der| may_issue(der) && is_unconstrained(der)).flat_map(parse);
+        roots.any(|root| {
+            root.tbs_certificate().subject() == certificate.tbs_certificate().issuer()
+                && has_signed(&root, &algorithms, &signed, certificate.signature().raw_bytes())
         })
     }
 }
@@ -145,7 +145,7 @@ impl ServerCertVerifier for CertificateVerifier {
         if file.contains(der)
             && let Ok(certificate) = parse(der)
         {
-            check_dates(&certificate.tbs_certificate, now)?;
+            check_dates(&certificate, now)?;
         } else if self.checks_root_dates {
             self.check_chain_to_current_root(authorities, der, intermediates, now)?;
         } else {
@@ -171,7 +171,7 @@ impl ServerCertVerifier for CertificateVerifier {
         der: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let Some(Certificate { tbs_certificate: server, .. }) = parse_version_1(der) else {
+        let Some(server) = parse_version_1(der) else {
             return crypto::verify_tls12_signature(message, der, signed, &self.algorithms);
         };
         let scheme = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme);
@@ -186,10 +186,11 @@ impl ServerCertVerifier for CertificateVerifier {
         der: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let Some(Certificate { tbs_certificate: server, .. }) = parse_version_1(der) else {
+        let Some(server) = parse_version_1(der) else {
             return crypto::verify_tls13_signature(message, der, signed, &self.algorithms);
         };
-        let key = server.subject_public_key_info.to_der().map_err(|_| CertificateError::BadEncoding)?;
+        let key =
+            server.tbs_certificate().subject_public_key_info().to_der().map_err(|_| CertificateError::BadEncoding)?;
         crypto::verify_tls13_signature_with_raw_key(message, &key.into(), signed, &self.algorithms)
     }
 
@@ -204,31 +205,33 @@ fn parse(der: &CertificateDer<'_>) -> Result<Certificate, CertificateError> {
 
 fn parse_version_1(der: &CertificateDer<'_>) -> Option<Certificate> {
     let certificate = parse(der).ok()?;
-    let fields = &certificate.tbs_certificate;
-    let is_version_1 = fields.version == Version::V1 && fields.extensions.is_none();
+    let fields = certificate.tbs_certificate();
+    let is_version_1 = fields.version() == Version::V1 && fields.extensions().is_none();
     is_version_1.then_some(certificate)
 }
 
 /// Whether a certificate from the user's file of roots may issue certificates. Its extension `BasicConstraints`
 /// decides. Without that extension, the certificate must be its own issuer.
 fn may_issue(der: &CertificateDer<'_>) -> bool {
-    let Ok(Certificate { tbs_certificate: root, .. }) = parse(der) else { return false };
-    match root.get::<BasicConstraints>() {
+    let Ok(certificate) = parse(der) else { return false };
+    let root = certificate.tbs_certificate();
+    match root.get_extension::<BasicConstraints>() {
         Ok(Some((_is_critical, constraints))) => constraints.ca,
-        Ok(None) => root.subject == root.issuer,
+        Ok(None) => root.subject() == root.issuer(),
         Err(_) => false,
     }
 }
 
 fn is_unconstrained(der: &CertificateDer<'_>) -> bool {
-    parse(der).is_ok_and(|certificate| certificate.tbs_certificate.get::<NameConstraints>() == Ok(None))
+    parse(der).is_ok_and(|certificate| certificate.tbs_certificate().get_extension::<NameConstraints>() == Ok(None))
 }
 
 fn is_out_of_date(der: &CertificateDer<'_>, now: UnixTime) -> bool {
-    parse(der).is_ok_and(|certificate| check_dates(&certificate.tbs_certificate, now).is_err())
+    parse(der).is_ok_and(|certificate| check_dates(&certificate, now).is_err())
 }
 
-fn check_dates(TbsCertificate { validity, .. }: &TbsCertificate, now: UnixTime) -> Result<(), CertificateError> {
+fn check_dates(certificate: &Certificate, now: UnixTime) -> Result<(), CertificateError> {
+    let validity = certificate.tbs_certificate().validity();
     match now.as_secs() {
         now if now < validity.not_before.to_unix_duration().as_secs() => Err(CertificateError::NotValidYet),
         now if now > validity.not_after.to_unix_duration().as_secs() => Err(CertificateError::Expired),
@@ -243,11 +246,11 @@ fn check_name(
     allows_common_name: impl Fn() -> bool,
 ) -> Result<(), Error> {
     let server = match parse(der) {
-        Ok(Certificate { tbs_certificate: server, .. }) if server.get::<SubjectAltName>() == Ok(None) => server,
+        Ok(server) if server.tbs_certificate().get_extension::<SubjectAltName>() == Ok(None) => server,
         _ => return verify_server_name(&ParsedCertificate::try_from(der)?, name),
     };
 
-    let mut attributes = server.subject.0.iter().flat_map(|part| part.0.iter());
+    let mut attributes = server.tbs_certificate().subject().iter();
     let common_name = attributes.find(|attribute| attribute.oid == COMMON_NAME);
     let is_named =
         |text: &str| common_name.is_some_and(|attribute| attribute.value.value().eq_ignore_ascii_case(text.as_bytes()));
@@ -265,12 +268,12 @@ fn check_name(
 
 /// Whether the signature is from the key of `signer`, by one of the algorithms.
 fn has_signed(
-    signer: &TbsCertificate,
+    signer: &Certificate,
     algorithms: &[&dyn SignatureVerificationAlgorithm],
     message: &[u8],
     signature: &[u8],
 ) -> bool {
-    let key = &signer.subject_public_key_info;
+    let key = signer.tbs_certificate().subject_public_key_info();
     let mut fitting =
         algorithms.iter().filter(|algorithm| is_algorithm(&key.algorithm, &algorithm.public_key_alg_id()));
     fitting.any(|algorithm| algorithm.verify_signature(key.subject_public_key.raw_bytes(), message, signature).is_ok())

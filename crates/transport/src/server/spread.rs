@@ -100,7 +100,7 @@ impl Schedule {
     fn take_close(&self, elapsed: Duration) -> bool {
         let due = (self.total.load(Ordering::Relaxed) as f64 * elapsed.div_duration_f64(self.time)).round() as usize;
         let count_if_due = |closed| (closed < due).then_some(closed + 1);
-        self.closed.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_if_due).is_ok()
+        self.closed.try_update(Ordering::Relaxed, Ordering::Relaxed, count_if_due).is_ok()
     }
 }
 

@@ -33,7 +33,7 @@ impl DeflateBudget {
     /// Reserves `bytes` until the grant is dropped, or returns `None` if there isn't enough left.
     pub fn take(self: &Arc<Self>, bytes: usize) -> Option<DeflateGrant> {
         let left = |free: usize| free.checked_sub(bytes);
-        self.free_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, left).ok()?;
+        self.free_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, left).ok()?;
         Some(DeflateGrant { budget: Arc::clone(self), bytes })
     }
 

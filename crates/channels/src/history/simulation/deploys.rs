@@ -110,7 +110,7 @@ fn new_node(history: History, world: &mut HistoryWorld) -> HistoryNode {
 /// The sorted numbers of the messages that a client with the position `after` recovers; `None` for a gap.
 pub(super) fn missed(node: &HistoryNode, topic: &Topic, after: Position) -> Option<Vec<u64>> {
     let (history, mut state) = (node.feed.patterns().find(topic)?, node.feed.state());
-    let end = Some(state.last()).filter(|_| state.marks.check(after) == PositionCheck::Known)?;
+    let end = (state.marks.check(after) == PositionCheck::Known).then(|| state.last())?;
     let missed = state.next_missed(history, topic, after.place, end, |_| true)?;
     let mut numbers = Vec::from_iter(missed.iter().map(|it| it.event().parse::<u64>().expect("a number")));
     numbers.sort_unstable();

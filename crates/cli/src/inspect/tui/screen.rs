@@ -147,7 +147,7 @@ mod tests {
         let binary = std::env::current_exe().expect("this binary");
         let command = Command::new("/bin/sh").args(["-c", &script]).arg(binary).env("TERM", "xterm-256color");
         let mut child = command.spawn(pts).expect("a shell");
-        let mut shown = vt100::Parser::new(50, 200, 0);
+        let mut shown = vt100::Parser::new(50.try_into().expect("rows"), 200.try_into().expect("columns"), 0);
         let mut bytes = [0; 4096];
         // The read fails once the shell has ended, which ends the loop.
         while let Ok(count @ 1..) = pty.read(&mut bytes) {
