@@ -20,7 +20,7 @@ import { AnswerCluster } from "./cluster.js";
 import { ask, click, EXAMPLE, openIn } from "./example.js";
 import { BLOCKS, blockWith } from "./manual.js";
 import { startModel } from "./model.js";
-import { serveProject, writeProject } from "./project.js";
+import { SDK_6, serveProject, writeProject } from "./project.js";
 import { exposeTimeLimits } from "./time_limits.js";
 
 const options = { ...limit, skip: skipWithout("redis-server") };
@@ -31,18 +31,22 @@ const ADDITIONS = `
   const [, setCount] = useState(0);
   useEffect(() => setCount(JSON.stringify(chat.messages).length), [chat.messages]);
   const last =`;
-const project = await writeProject(BLOCKS.map((block) => ({ ...block, code: block.code.replace("const last =", ADDITIONS) })));
+const blocks = BLOCKS.map((block) => ({ ...block, code: block.code.replace("const last =", ADDITIONS) }));
+const blocksForSdk6 = blocks.map((block) => ({ ...block, code: block.code.replace("throttle:", "experimental_throttle:") }));
+/** By the version of the AI SDK in the page. */
+const PAGES = { 6: { project: await writeProject(blocksForSdk6), alias: SDK_6 }, 7: { project: await writeProject(blocks) } };
 const browser = await chromiumForFile();
 exposeTimeLimits();
 
-async function opened(t, execute = () => "renamed") {
+async function opened(t, { execute = () => "renamed", sdk = 7 } = {}) {
   // The backend logs each failure of the model.
   t.mock.method(console, "error", () => {});
   const cluster = await AnswerCluster.start(t);
   const model = await startModel(t);
-  const tools = { rename_chat: tool({ inputSchema: jsonSchema({ type: "object" }), needsApproval: true, execute }) };
-  const settings = { model: createOpenAICompatible({ name: "mock", baseURL: model.url })("mock"), tools };
-  const backend = await serveProject(t, project, cluster, settings);
+  const tools = { rename_chat: tool({ inputSchema: jsonSchema({ type: "object" }), execute }) };
+  const toolApproval = { rename_chat: "user-approval" };
+  const settings = { model: createOpenAICompatible({ name: "mock", baseURL: model.url })("mock"), tools, toolApproval };
+  const backend = await serveProject(t, PAGES[sdk].project, cluster, settings, PAGES[sdk].alias);
   return { cluster, model, backend, page: await openIn(await browser.newContext(), backend.url) };
 }
 
@@ -74,45 +78,47 @@ test("the page's Python is quoted from the example, and the example's server has
   assert.equal(blockWith("wingbeat serve").trim().replaceAll("'", ""), `wingbeat serve ${rules.join(" ")}`);
 });
 
-test("an answer survives a reload and a killed node, and another tab follows and stops the next one", options, async (t) => {
-  const { cluster, model, backend, page } = await opened(t);
-  const other = await openIn(page.context(), backend.url);
-  await ask(page, "Why?");
-  const first = await model.next();
-  for (const disturb of [() => {}, () => page.reload(), () => cluster.stopFirst("SIGKILL")]) {
-    await disturb();
-    first.write(300);
-    for (const tab of [page, other]) await untilShows(tab, ["Why?", first.text]);
-  }
-  first.finish();
+for (const sdk of Object.keys(PAGES)) {
+  test(`AI SDK ${sdk}: an answer survives a reload and a killed node, and another tab follows and stops the next one`, options, async (t) => {
+    const { cluster, model, backend, page } = await opened(t, { sdk });
+    const other = await openIn(page.context(), backend.url);
+    await ask(page, "Why?");
+    const first = await model.next();
+    for (const disturb of [() => {}, () => page.reload(), () => cluster.stopFirst("SIGKILL")]) {
+      await disturb();
+      first.write(300);
+      for (const tab of [page, other]) await untilShows(tab, ["Why?", first.text]);
+    }
+    first.finish();
 
-  await ask(page, "Again?");
-  const second = await model.next();
-  second.write(10);
-  const texts = ["Why?", first.text, "Again?", second.text];
-  await untilShows(other, texts);
-  await click(other, "Stop");
-  await second.closed;
-  for (const tab of [page, other]) await untilShows(tab, texts, "You stopped this answer.");
-  await page.reload();
-  await untilShows(page, texts, "You stopped this answer.");
-});
+    await ask(page, "Again?");
+    const second = await model.next();
+    second.write(10);
+    const texts = ["Why?", first.text, "Again?", second.text];
+    await untilShows(other, texts);
+    await click(other, "Stop");
+    await second.closed;
+    for (const tab of [page, other]) await untilShows(tab, texts, "You stopped this answer.");
+    await page.reload();
+    await untilShows(page, texts, "You stopped this answer.");
+  });
 
-test("a reload after a tool approval keeps the message", options, async (t) => {
-  const { model, page } = await opened(t);
-  await ask(page, "Rename it.");
-  const before = await model.next();
-  before.write(10);
-  before.rename("New");
-  await approve(page);
-  const after = await model.next();
-  for (const disturb of [() => {}, () => page.reload()]) {
-    await disturb();
-    after.write(10);
-    await untilShows(page, ["Rename it.", before.text + after.text]);
-  }
-  assert.equal(await page.evaluate(() => globalThis.chat.messages[1].parts.find((part) => part.approval).output), "renamed");
-});
+  test(`AI SDK ${sdk}: a reload after a tool approval keeps the message`, options, async (t) => {
+    const { model, page } = await opened(t, { sdk });
+    await ask(page, "Rename it.");
+    const before = await model.next();
+    before.write(10);
+    before.rename("New");
+    await approve(page);
+    const after = await model.next();
+    for (const disturb of [() => {}, () => page.reload()]) {
+      await disturb();
+      after.write(10);
+      await untilShows(page, ["Rename it.", before.text + after.text]);
+    }
+    assert.equal(await page.evaluate(() => globalThis.chat.messages[1].parts.find((part) => part.approval).output), "renamed");
+  });
+}
 
 test("each failure of the model has a reason, which is stored, and the page gets no details", options, async (t) => {
   const { model, backend, page } = await opened(t);
@@ -161,7 +167,7 @@ test("a question waits for the running answer, which a double click on Send does
 
 test("a Stop shows at once and keeps the text while a tool hangs, and its note stays with the message", options, async (t) => {
   let hasStarted = false;
-  const { model, backend, page } = await opened(t, () => new Promise(() => (hasStarted = true)));
+  const { model, backend, page } = await opened(t, { execute: () => new Promise(() => (hasStarted = true)) });
   await ask(page, "Rename it.");
   const completion = await model.next();
   completion.write(10);

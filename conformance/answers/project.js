@@ -28,6 +28,9 @@ const MAIN = `
   createRoot(document.querySelector("div")).render(<StrictMode>{chat}</StrictMode>);
 `;
 
+/** The packages of a page that stays on version 6 of the AI SDK. */
+export const SDK_6 = { ai: "ai6", "@ai-sdk/react": "ai6-react" };
+
 /**
  * Writes a project with the manual's files. It has the package `wingbeat`, and finds the others in the folder above.
  * @param {{language: string, file: string, code: string}[]} blocks
@@ -50,14 +53,15 @@ export async function writeProject(blocks) {
  * @param {import("node:test").TestContext} t
  * @param {string} project
  * @param {import("./cluster.js").AnswerCluster} cluster
- * @param {{model: unknown, tools?: unknown}} settings the backend's `ask` gets these
+ * @param {{model: unknown, tools?: unknown, toolApproval?: unknown}} settings the backend's `ask` gets these
+ * @param {Record<string, string>} [alias] the packages that replace those which the page imports
  */
-export async function serveProject(t, project, cluster, settings) {
+export async function serveProject(t, project, cluster, settings, alias = {}) {
   const { WINGBEAT_URL, WINGBEAT_API_KEY, WINGBEAT_JWT_SECRET, WINGBEAT_SOCKET_URL } = cluster.env;
   Object.assign(process.env, { WINGBEAT_URL, WINGBEAT_API_KEY });
   const answers = await import(`${join(project, "answers.js")}?${randomUUID()}`);
   for (const name of ["WINGBEAT_URL", "WINGBEAT_API_KEY"]) delete process.env[name];
-  const { output } = await build({ input: join(project, "main.jsx"), write: false, logLevel: "silent" });
+  const { output } = await build({ input: join(project, "main.jsx"), resolve: { alias }, write: false, logLevel: "silent" });
   const token = await signToken(WINGBEAT_JWT_SECRET, "ann");
 
   /** @type {Map<string, any>} by ID */

@@ -15,7 +15,7 @@ import { AnswerCluster } from "./cluster.js";
 import { ask, buildExample, click, EXAMPLE, NOTES, PYTHON, startExample, untilFinished, untilShows } from "./example.js";
 import { blocksOf } from "./manual.js";
 import { startModel } from "./model.js";
-import { serveProject, writeProject } from "./project.js";
+import { SDK_6, serveProject, writeProject } from "./project.js";
 
 const RELEASE = "399604a6069d947498a68609a42dc5c2a2b3567f";
 const HISTORY = "answer:*=10000/15m/256MiB";
@@ -38,7 +38,7 @@ for (const [version, project] of Object.entries(projects)) {
     const cluster = await AnswerCluster.start(t, { history: HISTORY });
     const model = await startModel(t);
     const settings = { model: createOpenAICompatible({ name: "mock", baseURL: model.url })("mock") };
-    const { url, answers } = await serveProject(t, project, cluster, settings);
+    const { url, answers } = await serveProject(t, project, cluster, settings, SDK_6);
     const untilIdle = () => eventually("the answer has ended", () => answers.resume("ann", "one").status === 204);
     const page = await browser.newPage();
     const untilShows = (...texts) =>

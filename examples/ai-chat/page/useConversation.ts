@@ -28,7 +28,7 @@ export function useConversation({ socket, user, id, stored }: ChatProps) {
     prepareSendMessagesRequest: ({ body }) => ({ api: "/api/decision", body: { chat: id, ...body } }),
   });
   // Without the throttle, the backlog after a reload would render once for each word.
-  const chat = useChat<Message>({ id, messages: stored, transport, experimental_throttle: 50, onFinish });
+  const chat = useChat<Message>({ id, messages: stored, transport, throttle: 50, onFinish });
   const { setMessages, resumeStream, clearError } = chat;
 
   // One queue serves all chats, so that a question still goes out after the user opens another.
