@@ -2,8 +2,7 @@
 // examples/editor.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
@@ -20,11 +19,10 @@ import { wholeCharacters } from "../../examples/editor/page/unicode.js";
 import { allOrOnly, Broker } from "../kit/brokers.js";
 import { chromiumForFile } from "../kit/chromium.js";
 import { skipWithoutPostgres } from "../kit/postgres.js";
-import { Program } from "../kit/program.js";
 import { FaultyProxy } from "../kit/proxy.js";
 import { eventually } from "../kit/wait.js";
 import { Character, NARROW, violations } from "./character.js";
-import { checkLoadFailure } from "./examples.js";
+import { checkLoadFailure, openDatabase, sql } from "./examples.js";
 import { Server } from "./server.js";
 
 const EDITOR = process.env.EDITOR_EXAMPLE ?? fileURLToPath(new URL("../../target/debug/editor", import.meta.url));
@@ -39,25 +37,19 @@ after(() => rmSync(folder, { recursive: true }));
 let files = 0;
 const newFile = () => join(folder, `${files++}.sqlite`);
 
-/** Runs a statement, and returns its first row. Node.js 20 has no SQLite. @param {string} file @param {string} sql */
-function query(file, sql) {
-  const run = "import sqlite3, sys; print(*sqlite3.connect(sys.argv[1], 30, 0, None).execute(sys.argv[2]).fetchall()[0])";
-  return execFileSync("python3", ["-c", run, file, sql], { encoding: "utf8", maxBuffer: 16 << 20 }).trim();
-}
-
 /** Returns the text that SQLite has. @param {string} file */
 function stored(file) {
   const doc = new Y.Doc();
-  Y.applyUpdate(doc, Buffer.from(query(file, "SELECT hex(content) FROM documents"), "hex"));
+  Y.applyUpdate(doc, Buffer.from(sql(file, "SELECT hex(content) FROM documents"), "hex"));
   return doc.getText("text").toString();
 }
 
 /** Makes all writes to the file wait, and returns the function that ends this. @param {TestContext} t @param {string} file */
-async function lock(t, file) {
-  const hold = "import sqlite3, sys; db = sqlite3.connect(sys.argv[1], 30); db.execute('BEGIN IMMEDIATE'); print(); input()";
-  const python = new Program(["python3", "-u", "-c", hold, file], { t });
-  await python.untilPrints(/^$/);
-  return () => Promise.all([python.exited, python.child.stdin.end("\n")]);
+function lock(t, file) {
+  const database = openDatabase(file);
+  t.after(() => database[Symbol.dispose]());
+  database.exec("BEGIN IMMEDIATE");
+  return () => database.close();
 }
 
 /** Returns a function for random integers below its argument. @param {number} seed */
@@ -89,7 +81,7 @@ function corrections(mebibytes) {
 }
 
 /** @param {string} file */
-const storedBytes = (file) => Number(query(file, "SELECT length(content) FROM documents"));
+const storedBytes = (file) => Number(sql(file, "SELECT length(content) FROM documents"));
 
 /** A message of the protocol. @param {number[]} kind @param {Iterable<number>} body */
 function message(kind, body) {
@@ -207,9 +199,9 @@ for (const { name, skip } of allOrOnly("redis")) {
     await alike();
 
     // The lock outlasts the 5 s that a call may wait for the room, and that a save waits for SQLite.
-    let unlock = await lock(t, file);
+    let unlock = lock(t, file);
     await Promise.all([write(2000), pause(7500)]);
-    await unlock();
+    unlock();
     await alike();
 
     const [status] = await Promise.all([write(500).then(() => first.stop("SIGTERM")), write(1500)]);
@@ -220,10 +212,10 @@ for (const { name, skip } of allOrOnly("redis")) {
     await write(1000);
     await alike();
 
-    unlock = await lock(t, file);
+    unlock = lock(t, file);
     await write(1000);
     await second.stop("SIGKILL");
-    await unlock();
+    unlock();
     assert.notEqual(stored(file), all.getText("text").toString());
     await Promise.all([write(2000), second.start()]);
     await alike();
@@ -240,7 +232,7 @@ test("a client brings back the unsaved edits of one that is gone", async (t) => 
   const [ada, bert] = [await Client.join(t, server), await Client.join(t, server)];
   ada.text.insert(0, "old words");
   await eventually("the text is saved", () => stored(file) === "old words");
-  const unlock = await lock(t, file);
+  const unlock = lock(t, file);
   ada.doc.transact(() => {
     ada.text.delete(0, 3);
     ada.text.insert(0, "new");
@@ -248,7 +240,7 @@ test("a client brings back the unsaved edits of one that is gone", async (t) => 
   await bert.reads("new words");
   ada.provider.disconnect();
   await server.stop("SIGKILL");
-  await unlock();
+  unlock();
   assert.equal(stored(file), "old words");
   await server.start();
   await eventually("the edit is saved", () => stored(file) === "new words");
@@ -445,7 +437,7 @@ test("a save does not replace the text of a later generation", async (t) => {
   const file = newFile();
   const server = await Server.start(t, [EDITOR, file]);
   const ada = await Client.join(t, server);
-  query(file, "UPDATE documents SET generation = generation + 1000000 RETURNING 1");
+  sql(file, "UPDATE documents SET generation = generation + 1000000");
   ada.text.insert(0, "late");
   await ada.flush();
   const stopped = server.stop("SIGTERM");
@@ -467,7 +459,7 @@ test("a late joiner sees the cursors, a leave removes one, and they cause no sav
   ada.text.insert(0, "saved");
   await eventually("the text is saved", () => stored(file) === "saved");
 
-  query(file, "UPDATE documents SET content = x'0000' RETURNING 1");
+  sql(file, "UPDATE documents SET content = x'0000'");
   ada.provider.awareness.setLocalStateField("name", "Adele");
   bert.socket.disconnect();
   await grace.sees("Adele", "Grace");
@@ -589,7 +581,7 @@ test("two tabs count their unsaved edits, and keep them over a reload and a kill
   await reads(tab, "-");
 
   // One tab's edits vanish in the network. The room gets the other's, but cannot save them.
-  const unlock = await lock(t, file);
+  const unlock = lock(t, file);
   proxy.silence();
   await ada.page.keyboard.type("tunnel");
   await editor(tab).press("Home");
@@ -600,7 +592,7 @@ test("two tabs count their unsaved edits, and keep them over a reload and a kill
 
   // From now on, only what a tab has stored can bring its edits back.
   await server.stop("SIGKILL");
-  await unlock();
+  unlock();
   assert.equal(stored(file), "-");
   await Promise.all([ada, tab].map(leaveDespiteWarning));
   proxy.restore();
@@ -619,11 +611,11 @@ test("at a pause, a large history gives way to a new edition on two nodes: postg
   // A row from before there were editions, with a history that left no space for more text.
   const [file, old] = [newFile(), new Y.Doc()];
   old.getText("text").insert(0, "Old 🦋");
-  writeFileSync(`${file}.update`, Y.mergeUpdates([Y.encodeStateAsUpdate(old), corrections(1.1)]));
-  const create = `import sqlite3, sys; db = sqlite3.connect(sys.argv[1], isolation_level=None)
-db.execute("CREATE TABLE documents (topic TEXT PRIMARY KEY, generation INTEGER NOT NULL, content BLOB NOT NULL) STRICT")
-db.execute("INSERT INTO documents VALUES ('${TOPIC}', 0, ?)", [open(sys.argv[1] + ".update", "rb").read()])`;
-  execFileSync("python3", ["-c", create, file]);
+  const content = Y.mergeUpdates([Y.encodeStateAsUpdate(old), corrections(1.1)]);
+  const database = openDatabase(file);
+  database.exec("CREATE TABLE documents (topic TEXT PRIMARY KEY, generation INTEGER NOT NULL, content BLOB NOT NULL) STRICT");
+  database.prepare("INSERT INTO documents VALUES (?, 0, ?)").run(TOPIC, content);
+  database.close();
 
   const broker = await Broker.start(t, "postgres");
   const first = await Server.start(t, [EDITOR, file, broker.url]);
@@ -678,12 +670,12 @@ test("a very large history goes without a pause, and no client gets an edition t
   const wearOut = () => ada.send(corrections(2.1)).catch((error) => assert.equal(error?.reason, "no answer"));
   ada.text.insert(0, "kept");
   await eventually("the edit is saved", () => stored(file) === "kept");
-  const unlock = await lock(t, file);
+  const unlock = lock(t, file);
   await wearOut();
   await eventually("the room waits for its save", () => Promise.race([ada.flush().then(() => false), pause(1000, true)]));
   assert.deepEqual(ada.refusals, []);
   await server.stop("SIGKILL");
-  await unlock();
+  unlock();
   ada.text.insert(4, " twice");
   await server.start();
   await eventually("the offline edit is saved", () => stored(file) === "kept twice");

@@ -1,9 +1,9 @@
 // Helps to test the examples that keep their rooms in SQLite.
 
-import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
 import { fileURLToPath } from "node:url";
 
 const built = (/** @type {string} */ name) => fileURLToPath(new URL(`../../target/debug/${name}`, import.meta.url));
@@ -18,11 +18,14 @@ process.on("exit", () => rmSync(folder, { recursive: true }));
 let files = 0;
 export const newFile = () => join(folder, `${files++}.sqlite`);
 
-/** Runs a statement and returns its first row. Node.js 20 has no SQLite. @param {string} file @param {string} text */
+/** Opens a database. Its statements wait up to 30 s for the lock of a server. @param {string} file */
+export const openDatabase = (file) => new DatabaseSync(file, { timeout: 30_000 });
+
+/** Runs a statement and returns its first row as text. @param {string} file @param {string} text */
 export function sql(file, text) {
-  const run = `import sqlite3, sys
-with sqlite3.connect(sys.argv[1], 30) as db: print(*db.execute(sys.argv[2]).fetchone() or [])`;
-  return execFileSync("python3", ["-c", run, file, text], { encoding: "utf8" }).trim();
+  using database = openDatabase(file);
+  const [row = {}] = database.prepare(text).all();
+  return Object.values(row).join(" ");
 }
 
 /**

@@ -12,8 +12,6 @@ const MODULES = { 18: "react18/node_modules", 19: "../node_modules" };
 
 const { window } = new JSDOM();
 Object.assign(globalThis, { window, document: window.document });
-// Node.js has a `navigator` since version 21.
-globalThis.navigator ??= window.navigator;
 
 /**
  * Copies the sources into a folder from which they find this version of React, and imports them.

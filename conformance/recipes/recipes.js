@@ -116,7 +116,7 @@ const PAGES = {
 
 /** @type {Record<string, string[]>} the parts of each program for Node.js */
 const IN_NODE = {
-  ws: [block("bots.md", 'from "ws"'), "socket.onMessage(show);"],
+  bot: [block("bots.md", "signToken("), "socket.onMessage(show);"],
   phoenix: withPhoenix("phoenix"),
   phoenix17: withPhoenix("phoenix17"),
   eventsource: [sseRecipe("eventsource"), SUBSCRIBE],

@@ -1,27 +1,22 @@
 // Tests the unmodified npm package @supabase/realtime-js in Node: the current version, and one from two years ago.
 
 import { createRequire } from "node:module";
-import { WebSocket } from "ws";
 
 import { suite } from "./suite.js";
 
 const require = createRequire(import.meta.url);
 
-// Node has no WebSocket of its own before version 22.
-const options = { transport: WebSocket };
-
 suite({
   name: "realtime-js of today",
   RealtimeClient: require("@supabase/realtime-js").RealtimeClient,
-  options,
-  can: { bytes: true, httpSend: true, waits: true, options },
+  can: { bytes: true, httpSend: true, waits: true },
 });
 
 suite({
   name: "realtime-js of today, with version 1 of the wire",
   RealtimeClient: require("@supabase/realtime-js").RealtimeClient,
-  options: { ...options, vsn: "1.0.0" },
-  can: { options: { ...options, vsn: "1.0.0" } },
+  options: { vsn: "1.0.0" },
+  can: { options: { vsn: "1.0.0" } },
 });
 
 suite({
