@@ -4,6 +4,7 @@ import { FakeTransport, fakeSocket, latest } from "./fake.js";
 import { fakeFetch, settle } from "./fake_fetch.js";
 
 beforeEach(() => {
+  sessionStorage.clear();
   mock.timers.reset();
   mock.timers.enable({ apis: ["setTimeout", "Date"] });
 });

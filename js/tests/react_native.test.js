@@ -50,7 +50,8 @@ class FakeXhr {
 }
 
 const lacking = { URL: undefined, fetch: undefined, TextEncoder: undefined, TextDecoder: undefined };
-const globals = { ...lacking, navigator: { product: "ReactNative" }, XMLHttpRequest: FakeXhr };
+// React Native has a WebSocket of its own. That of Node.js fails to load without TextDecoder.
+const globals = { WebSocket: class {}, ...lacking, navigator: { product: "ReactNative" }, XMLHttpRequest: FakeXhr };
 for (const [name, value] of Object.entries(globals)) Object.defineProperty(globalThis, name, { value });
 
 beforeEach(() => {
