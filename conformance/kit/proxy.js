@@ -16,13 +16,18 @@ const SAFE_BYTES = 700;
 const MAX_REQUEST_BYTES = 64 * 1024;
 
 /**
+ * TypeScript 7.1 rejects an `extends` tag that names `EventEmitter` (TS8023), so this constant declares the events.
+ * @type {new () => EventEmitter<{ connection: [Connection], up: [Buffer, Connection], down: [Buffer, Connection] }>}
+ */
+const ProxyEmitter = EventEmitter;
+
+/**
  * A fault applies to the current connections and to new ones, until `restore`.
  *
  * For other faults, listen to the events. `connection` comes before the proxy connects to the server. `up` and `down`
  * come with each chunk before the proxy forwards it, so a listener can still cut or silence the connection.
- * @extends {EventEmitter<{ connection: [Connection], up: [Buffer, Connection], down: [Buffer, Connection] }>}
  */
-export class FaultyProxy extends EventEmitter {
+export class FaultyProxy extends ProxyEmitter {
   port = 0;
   /** The number of bytes that clients have sent. */
   sentBytes = 0;

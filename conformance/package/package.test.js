@@ -105,10 +105,9 @@ test("passes the tests of its sources", async () => {
 });
 
 test("loads as CommonJS where require cannot load ES modules, as in Jest", async () => {
-  const flags = process.features.require_module ? ["--no-experimental-require-module"] : [];
   for (const file of ["wingbeat.js", "backend.js", "backend/testing.js", "react.js", "stream.js", "testing.js"]) {
     const name = file === "wingbeat.js" ? "wingbeat" : `wingbeat/${file.replace(".js", "")}`;
-    const { stdout } = await run("node", [...flags, "--print", `Object.keys(require("${name}")).sort().join()`], { cwd: home });
+    const { stdout } = await run("node", ["--no-require-module", "--print", `Object.keys(require("${name}")).sort().join()`], { cwd: home });
     assert.equal(stdout.trim(), Object.keys(await import(pathToFileURL(join(dirname(entry), file)))).join());
   }
 });
@@ -122,11 +121,10 @@ test("gives a backend Node's modules, except on an edge runtime", async () => {
 });
 
 test("has a fake that throws the real WingbeatError, even in CommonJS", async () => {
-  const flags = process.features.require_module ? ["--no-experimental-require-module"] : [];
   const code = `const fake = new (require("wingbeat/backend/testing").FakeApi)();
     fake.fail();
     fake.revoke(7).catch((error) => console.log(error instanceof require("wingbeat/backend").WingbeatError));`;
-  assert.equal((await run("node", [...flags, "--eval", code], { cwd: home })).stdout, "true\n");
+  assert.equal((await run("node", ["--no-require-module", "--eval", code], { cwd: home })).stdout, "true\n");
 });
 
 test("has types for CommonJS and for ES modules", async () => {

@@ -23,7 +23,7 @@ const isForDjango = ({ code }) => code.includes("on_commit");
 /** The page's tests with a fake, and the commands that install and start their runners. */
 const TESTS = {
   "test_orders.py": "../.venv/bin/pip install --quiet pytest==9.2.0\n../.venv/bin/pytest",
-  "orders.test.js": "npm install --ignore-scripts --no-audit --no-fund vitest@4.1.12\nnpx vitest run",
+  "orders.test.js": "npm install --ignore-scripts --no-audit --no-fund vitest@5.1.2\nnpx vitest run",
 };
 
 const LANGUAGES = [

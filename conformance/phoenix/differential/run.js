@@ -36,6 +36,7 @@ export class Run {
   #names = new Map();
   #isReactive = true;
   #state;
+  /** @type {string[]} */
   #rows;
 
   /**

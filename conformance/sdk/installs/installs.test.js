@@ -135,11 +135,10 @@ test("npm installs the tarball", limit, async (t) => {
   t.after(() => rm(dirname(cwd), { recursive: true }));
   await writeFile(join(cwd, "backend.mjs"), `import { Api, signToken } from "wingbeat/backend";${JAVASCRIPT}`);
   await writeFile(join(cwd, "backend.cjs"), `const { Api, signToken } = require("wingbeat/backend");${JAVASCRIPT}`);
-  const oldRequire = process.features.require_module ? ["--no-experimental-require-module"] : [];
   const commands = {
     "from an ES module": [process.execPath, "backend.mjs"],
     "from CommonJS": [process.execPath, "backend.cjs"],
-    "from CommonJS where require cannot load ES modules": [process.execPath, ...oldRequire, "backend.cjs"],
+    "from CommonJS where require cannot load ES modules": [process.execPath, "--no-require-module", "backend.cjs"],
     "on Deno": [...RUNTIMES.Deno, "backend.mjs"],
     "on Bun": [...RUNTIMES.Bun, "backend.mjs"],
   };
