@@ -88,7 +88,11 @@ impl Peer {
     }
 
     /// Has this peer's system acknowledge the data that it has received.
-    pub fn acknowledge(&self) {
+    pub fn acknowledge(&mut self) {
+        // Linux sends a delayed ACK on request only if the receive buffer is empty. The read ends with `WouldBlock`.
+        self.stream.set_nonblocking(true).expect("an option");
+        _ = self.stream.read_to_end(&mut self.input);
+        self.stream.set_nonblocking(false).expect("an option");
         #[cfg(target_os = "linux")]
         socket2::SockRef::from(&self.stream).set_tcp_quickack(true).expect("an option");
         // Other systems cannot be asked to, but they delay an ACK by at most 200 ms.
