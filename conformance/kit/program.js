@@ -6,7 +6,7 @@ import { EventEmitter, once } from "node:events";
 import { rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
+import { StringDecoder } from "node:string_decoder";
 import { after } from "node:test";
 
 import { holdAddress, isListening } from "./port.js";
@@ -80,7 +80,7 @@ export class Program extends EventEmitter {
     this.exited.then(() => running.delete(this));
     t?.after(() => this.stop());
     for (const stream of /** @type {const} */ (["stdout", "stderr"])) {
-      createInterface({ input: this.child[stream] }).on("line", (line) => {
+      readLines(this.child[stream], (line) => {
         if (this.#lines.push(line) > MAX_LINES) this.#lines.shift();
         this.emit(stream, line);
         this.emit("line", line);
@@ -185,4 +185,19 @@ export async function referenceAppForFile() {
   const app = await startReferenceApp();
   after(() => app.stop());
   return app;
+}
+
+/**
+ * Calls `onLine` for each line. `node:readline` would also end a line at U+2028, which JSON leaves unescaped.
+ * @param {import("node:stream").Readable} stream @param {(line: string) => void} onLine
+ */
+function readLines(stream, onLine) {
+  const decoder = new StringDecoder();
+  let rest = "";
+  stream.on("data", (chunk) => {
+    const lines = (rest + decoder.write(chunk)).split(/\r?\n/);
+    rest = lines.pop() ?? "";
+    for (const line of lines) onLine(line);
+  });
+  stream.on("end", () => rest && onLine(rest));
 }
