@@ -1,6 +1,7 @@
 // Runs the reference app and Chromium for the tests of one file, and opens pages that can load this folder.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { after } from "node:test";
 import { fileURLToPath } from "node:url";
 import { chromium } from "playwright-core";
@@ -17,15 +18,28 @@ const browser = await launchChromium();
 after(() => browser.close());
 
 /**
- * Returns a context whose pages can be frozen. Playwright keeps those of its own contexts visible, and a visible page
- * ignores the command to freeze.
+ * Returns a context whose pages can be frozen. A visible page ignores the command to freeze, and Playwright keeps each
+ * page visible by emulating focus. So this connection turns that emulation off.
  * @param {import("node:test").TestContext} t
  */
 export async function freezableContext(t) {
   const port = await holdPort();
   const own = await launchChromium({ args: [`--remote-debugging-port=${port}`] });
   t.after(() => own.close());
-  const attached = await chromium.connectOverCDP(`http://127.0.0.1:${port}`, { noDefaults: true });
+  const { webSocketDebuggerUrl } = await (await fetch(`http://127.0.0.1:${port}/json/version`)).json();
+  const socket = new WebSocket(webSocketDebuggerUrl);
+  await once(socket, "open");
+  /** @type {import("playwright-core").ConnectOverCDPTransport} */
+  const transport = {
+    send(/** @type {any} */ message) {
+      if (message.method === "Emulation.setFocusEmulationEnabled") message.params.enabled = false;
+      socket.send(JSON.stringify(message));
+    },
+    close: () => socket.close(),
+  };
+  socket.onmessage = ({ data }) => transport.onmessage?.(JSON.parse(data));
+  socket.onclose = () => transport.onclose?.();
+  const attached = await chromium.connectOverCDP(transport, { noDefaults: true });
   return attached.contexts()[0];
 }
 
