@@ -40,7 +40,7 @@ test("the recipes for Node.js compile without the DOM's types", () =>
   compile(mainFiles(false), "--module nodenext --lib es2022 --types node --skipLibCheck"));
 
 test("the client's own declarations need none of the DOM's types", () =>
-  compile(["ws.main.ts"], "--module nodenext --lib es2022 --types node --skipLibCheck false"));
+  compile(["bot.main.ts"], "--module nodenext --lib es2022 --types node --skipLibCheck false"));
 
 test("each block that imports or exports is part of a program", () => {
   // These run in `answers/manual.test.js`, in `standalone/answers.test.js`, and in the tests with their names.
