@@ -39,8 +39,9 @@ pub struct Refusal {
     payload: Option<Payload>,
     kind: RefusalKind,
     retry_after: Option<Duration>,
-    /// The error from which the refusal was created.
-    source: Option<Arc<dyn Error + Send + Sync>>,
+    /// The error from which the refusal was created. The `Box` makes this a thin pointer. With a larger refusal, clippy
+    /// would warn of an application's tests that return `testing::Refused`.
+    source: Option<Arc<Box<dyn Error + Send + Sync>>>,
     user: Option<Arc<RefusedUser>>,
 }
 
@@ -138,7 +139,7 @@ impl Refusal {
     /// The server logs `error`. The payload is only `{"reason": "internal error"}`, and a rejected connection receives
     /// 500.
     pub fn internal(error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
-        Self { kind: RefusalKind::Internal, source: Some(error.into().into()), ..Self::reason("internal error") }
+        Self { kind: RefusalKind::Internal, source: Some(Arc::new(error.into())), ..Self::reason("internal error") }
     }
 
     /// Like [`reason`](Self::reason), but a rejected connection receives 503.
@@ -268,7 +269,7 @@ impl Refusal {
         let Some(source) = &self.source else { return };
         let error = match source.downcast_ref::<PayloadError>() {
             Some(error) => error.outline(),
-            None => Sentence(&**source).to_string(),
+            None => Sentence(&***source).to_string(),
         };
         match self.kind {
             RefusalKind::Internal => {
@@ -307,7 +308,7 @@ impl From<TokenError> for Refusal {
 
 impl Error for Refusal {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
-        self.source.as_ref().map(|source| &**source as &(dyn Error + 'static))
+        self.source.as_ref().map(|source| &***source as &(dyn Error + 'static))
     }
 }
 
@@ -316,7 +317,7 @@ impl Error for Refusal {
 /// [`MountOptions::with_payload_errors`](crate::MountOptions::with_payload_errors).
 impl From<PayloadError> for Refusal {
     fn from(error: PayloadError) -> Self {
-        Self { source: Some(Arc::new(error)), ..Self::reason("invalid payload") }
+        Self { source: Some(Arc::new(Box::new(error))), ..Self::reason("invalid payload") }
     }
 }
 
