@@ -29,7 +29,10 @@ for (const [variable, status] of [["WINGBEAT_MAX_CONNECTIONS", 503], ["WINGBEAT_
           namesOrigin: response.headers.get("access-control-allow-origin") === origin,
           varies: /\borigin\b/.test(response.headers.get("vary") ?? ""),
         };
-        const expected = { status, credentials: isAllowed ? "true" : null, namesOrigin: isAllowed, varies: isAsking };
+        // The preflight of a page that may connect succeeds. Otherwise, the browser would hide the refusal from it.
+        const passesPreflight = method === "OPTIONS" && origin !== "https://other.example";
+        const credentials = isAllowed ? "true" : null;
+        const expected = { status: passesPreflight ? 200 : status, credentials, namesOrigin: isAllowed, varies: isAsking };
         assert.deepEqual(seen, expected, `${method} ${url} from ${origin}`);
       }
     }
