@@ -71,7 +71,7 @@ fn main() -> io::Result<()> {
 }
 
 fn run(peer: Peer, listener: std::net::TcpListener, settings: Settings) -> io::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async { peer.serve(TcpListener::from_std(listener)?, settings).await })
 }
 
