@@ -20,7 +20,7 @@ use wingbeat_base::pem;
 ///
 /// All clones share them, so calling [`reload`](Self::reload) on one clone updates the others.
 ///
-/// The server supports TLS 1.2 and 1.3 through rustls. An idle TLS connection uses 3.8 KB, and the server buffers at
+/// The server supports TLS 1.2 and 1.3 through rustls. An idle TLS connection uses 4 KB, and the server buffers at
 /// most 80 KiB of input and 33 KiB of output for it.
 ///
 /// # Crypto provider
