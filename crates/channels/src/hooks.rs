@@ -16,6 +16,7 @@ use wingbeat_transport::observer::Redaction;
 pub use self::settings::{
     check_secret, count_api_keys, describe_rate_limits, listen_address, standalone_mount_options,
 };
+use crate::access::CheckedUpTo;
 use crate::channel::{Channel, ChannelCommand, ChannelExpiry, Context, ExpiryPlan, Reply};
 pub use crate::channel::{ForwardedOutcome, PushForwarder};
 pub use crate::cluster::{
@@ -41,7 +42,7 @@ pub use crate::testing::socket::memory_client;
 pub use crate::times::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, ROOMS_GONE_AFTER, ROOMS_HEARTBEAT};
 pub use crate::worker::Recipient;
 pub use crate::worker::post::job as post_job;
-use crate::worker::{CheckedUpTo, fan_out_change, post};
+use crate::worker::{fan_out_change, post};
 
 /// The event name of the messages that an [`Extension`] exchanges between nodes.
 pub const EXTENSION_EVENT: &str = Subsystem::Rooms.event();

@@ -20,6 +20,7 @@
 // Only `worker/post.rs` of the channels crate hands work to a worker, see `clippy.toml`.
 #![deny(clippy::disallowed_methods)]
 
+mod access;
 mod api;
 mod callback;
 mod channel;
@@ -40,6 +41,7 @@ pub mod hooks;
 mod info;
 mod limits;
 mod long_poll;
+mod maps;
 mod mount;
 mod multiplexer;
 pub mod online;

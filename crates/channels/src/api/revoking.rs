@@ -9,10 +9,10 @@ use wingbeat_phoenix::events;
 use super::failure::ApiFailure;
 use super::request::{self, InvalidField, RevokeRequest};
 use super::{CONFIRM_TIMEOUT, confirm_appended, confirm_removal};
+use crate::access::{Removal, Revocation, RevocationKey};
 use crate::cluster::BatchMessage;
-use crate::delivery::Removal;
 use crate::handle::EndpointHandle;
-use crate::history::{self, Priority, Revocation, RevocationBroadcast, RevocationKey};
+use crate::history::{self, Priority, RevocationBroadcast};
 use crate::pubsub::BatchAttempt;
 use crate::state_file::{NotStored, POLL_INTERVAL};
 

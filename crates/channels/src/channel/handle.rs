@@ -12,10 +12,11 @@ use wingbeat_transport::{ConnectionHandle, SendError};
 use super::command::ChannelCommand;
 use super::lineage::Lineage;
 use super::outcome::Reply;
+use crate::access::CheckedUpTo;
 use crate::delivery::{Author, MemberId, SubscriberId};
 use crate::info::Info;
 use crate::serializers::encode;
-use crate::worker::{CheckedUpTo, LocalDelivery, post};
+use crate::worker::{LocalDelivery, post};
 
 /// How long [`ChannelHandle::call`] waits for an answer, as Elixir's `GenServer.call` does.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);

@@ -12,11 +12,11 @@ use wingbeat_phoenix::Topic;
 
 use super::forwarder::PushForwarder;
 use super::task::dismiss_current;
+use crate::access::CheckedUpTo;
 use crate::delivery::MemberId;
 use crate::reason::Reason;
 use crate::socket::{Client, MountState};
 use crate::telemetry::{PeerIp, client_span};
-use crate::worker::CheckedUpTo;
 
 /// Lets a channel whose client has left or disconnected check for a logout, a kick or the socket's expiry. After any of
 /// these, the channel may run no more callbacks.

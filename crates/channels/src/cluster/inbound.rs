@@ -14,7 +14,8 @@ use super::bundle;
 use super::delivered::DeliveredCalls;
 use super::nodes::Nodes;
 use super::subsystem::{Subsystem, SubsystemHandlers};
-use crate::delivery::{Broadcast, Removal};
+use crate::access::Removal;
+use crate::delivery::Broadcast;
 use crate::envelope::{Envelope, EnvelopeError};
 use crate::worker::{LocalDelivery, post};
 

@@ -14,7 +14,7 @@ use super::frames::BroadcastFrames;
 use super::interests::Interests;
 use super::member::MemberId;
 use super::position::{Author, Position};
-use super::removal::{Removal, RemovalCause};
+use crate::access::{Removal, RemovalCause};
 use crate::serializers::{SerializerId, Serializers, encode, encode_at};
 use crate::telemetry::Telemetry;
 

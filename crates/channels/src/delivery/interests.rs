@@ -13,6 +13,8 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 
+use crate::maps::shrink;
+
 /// The number of locks, so that workers seldom wait for each other.
 const SHARDS: usize = 64;
 
@@ -164,13 +166,6 @@ impl Drop for Interest {
 impl KeptInterests {
     pub(super) fn end(&self, topic: &str) {
         self.interests.remove(self.interests.hasher.hash_one(topic), self.worker);
-    }
-}
-
-/// Frees the spare capacity of a map that has become much smaller.
-pub(crate) fn shrink<K: Eq + std::hash::Hash, V, S: std::hash::BuildHasher>(table: &mut HashMap<K, V, S>) {
-    if table.capacity() > 4 * table.len() + 64 {
-        table.shrink_to_fit();
     }
 }
 

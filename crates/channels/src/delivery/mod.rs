@@ -18,7 +18,6 @@ mod interests;
 mod member;
 mod position;
 mod registry;
-mod removal;
 mod shared_push;
 mod subscription;
 mod topic_members;
@@ -32,13 +31,12 @@ pub(crate) use fastlane::SocketCommand;
 pub use intercept::{Delivery, Intercepted, View};
 #[cfg(test)]
 pub(crate) use interests::Interests;
-pub(crate) use interests::{Interest, WorkerSet, shrink};
+pub(crate) use interests::{Interest, WorkerSet};
 pub(crate) use member::{DeliveryLane, Member, MemberId, SOCKET};
 pub(crate) use position::{Author, LogPlace, Position};
 #[cfg(test)]
 pub(crate) use registry::tests::connection;
 pub(crate) use registry::{DeliveryPath, Registry};
-pub(crate) use removal::{Removal, RemovalCause};
 pub(crate) use shared_push::SharedPush;
 pub use subscription::{Lagged, Subscription};
 pub(crate) use subscription::{Metadata, Subscribers};

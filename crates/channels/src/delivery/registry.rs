@@ -11,10 +11,11 @@ use std::sync::{Arc, Weak};
 use wingbeat_phoenix::Topic;
 use wingbeat_transport::workers::ConnectionId;
 
-use super::interests::{Interest, KeptInterests, shrink};
+use super::interests::{Interest, KeptInterests};
 use super::member::{DeliveryLane, Member, MemberId};
 use super::topic_members::{MemberIndex, TopicMembers};
 use super::when_slow::SlowPolicy;
+use crate::maps::shrink;
 
 /// The subscriptions of a channel to a topic other than its own.
 #[derive(Debug)]

@@ -18,12 +18,13 @@ use wingbeat_transport::listen::{ListenAddress, Listener};
 use wingbeat_transport::mount::{Accept, Request};
 use wingbeat_transport::{Server, SocketOptions};
 
+use crate::access::Revocation;
 use crate::api::{self, ApiOptions};
 use crate::cluster::{Adapter, Extension};
 use crate::config::Config;
 use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState, WorkersHold};
-use crate::history::{History, Revocation};
+use crate::history::History;
 use crate::long_poll::{LongPollMount, LongPollOptions, RawOpener};
 use crate::mount::SocketMount;
 use crate::presence::PresenceService;

@@ -1,5 +1,5 @@
 //! Closes clients if the node has [fallen behind](crate::history::Loss::Behind) the shared log, or may have missed a
-//! logout in another way. The node cannot know whom the [missed messages](crate::worker::Missed) were for, so each
+//! logout in another way. The node cannot know whom the [missed messages](crate::access::Missed) were for, so each
 //! client that they could concern must log in and load its state again.
 
 use std::sync::Arc;
@@ -11,8 +11,9 @@ use wingbeat_transport::workers::{ConnectionId, WorkerId, Workers};
 
 use super::EndpointHandle;
 use super::listing::SocketLister;
+use crate::access::MissCounts;
 use crate::delivery::SocketCommand;
-use crate::worker::{MissCounts, post};
+use crate::worker::post;
 
 /// How many clients a worker closes in each `BATCH_INTERVAL`. It closes them in batches so that they do not all
 /// reconnect at once.

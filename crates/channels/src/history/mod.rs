@@ -58,9 +58,7 @@ pub(crate) use progress::{Excluded, MemberSink, WorkerProgress};
 pub(crate) use queue::{Serial, WaitingItems};
 pub(crate) use replay::{HistoryAnswer, Replay, ReplayClient};
 pub(crate) use request::{HistoryRequest, RecoveryState, gap, not_kept};
-#[cfg(feature = "state-file")]
-pub(crate) use revocations::ExpiredRevocations;
-pub(crate) use revocations::{Revocation, RevocationBroadcast, RevocationKey, TokenVerdict};
+pub(crate) use revocations::{RevocationBroadcast, TokenVerdict};
 pub use shared_log::broker::{LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry};
 pub(crate) use shared_log::checkpoints::LogShare;
 pub(crate) use shared_log::entry::LogMessage;

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use wingbeat_phoenix::Topic;
 
 use super::memory::KeptRecord;
-use crate::delivery::{Broadcast, BroadcastContext, LogPlace, shrink};
+use crate::delivery::{Broadcast, BroadcastContext, LogPlace};
+use crate::maps::shrink;
 
 /// The memory of a message in the two tables of the cache, which may be half empty.
 const ENTRY_BYTES: usize = 80;

@@ -7,7 +7,8 @@ use std::time::Instant;
 
 use wingbeat_phoenix::Topic;
 
-use crate::delivery::{Author, LogPlace, Member, MemberId, Position, shrink};
+use crate::delivery::{Author, LogPlace, Member, MemberId, Position};
+use crate::maps::shrink;
 
 /// The state of a member whose position differs from the position that its worker has delivered.
 #[derive(Clone, Copy, Debug)]

@@ -9,11 +9,10 @@ use wingbeat_phoenix::{Message, Outgoing, Ref, Topic, events};
 use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
+use crate::access::{RemovalCause, StaleLogin};
 use crate::channel::AccessRight;
-use crate::delivery::RemovalCause;
 use crate::reason::Reason;
 use crate::socket::LoginTime;
-use crate::worker::StaleLogin;
 
 impl OpenSocket<'_> {
     /// Why the client may no longer use its socket, or its channel in `topic`: an expiry, a logout or a kick. `None`

@@ -13,7 +13,7 @@ use wingbeat_phoenix::Topic;
 use super::clock::Dot;
 use super::delta::PresenceKey;
 use super::roster::{StoredPresence, TopicRoster, hash};
-use crate::delivery::shrink;
+use crate::maps::shrink;
 
 /// The listed presences of one shard. A presence can be found by its topic and key, or by its [`RosterLocation`] and
 /// its [`Dot`].

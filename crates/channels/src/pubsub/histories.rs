@@ -14,11 +14,12 @@ use wingbeat_transport::SendError;
 use wingbeat_transport::hooks::{Newcomer, ServerMemory};
 use wingbeat_transport::workers::Workers;
 
+use crate::access::{Missed, Removal};
 use crate::cluster::{Cluster, Destination, SharedLogDriver, background};
-use crate::delivery::{Broadcast, Removal, SubscriberId};
+use crate::delivery::{Broadcast, SubscriberId};
 use crate::history::{Feed, FeedSource, History, HistoryKind, KeptBroadcast, LogLimits, LogShare, Patterns, now};
 use crate::times::MAX_OUTAGE;
-use crate::worker::{LocalDelivery, Missed, post};
+use crate::worker::{LocalDelivery, post};
 
 /// The space in the log for messages that the broker appends itself, such as broadcasts from SQL. They need it until
 /// all nodes have read them, even if no history keeps them.

@@ -3,7 +3,8 @@
 use wingbeat_phoenix::{Payload, Topic};
 
 use super::{BroadcastError, PubSub};
-use crate::delivery::{Removal, SubscriberId};
+use crate::access::Removal;
+use crate::delivery::SubscriberId;
 
 impl PubSub {
     /// Closes all sockets with this `id`, on all nodes.

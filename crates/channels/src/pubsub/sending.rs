@@ -16,11 +16,12 @@ use wingbeat_phoenix::{EncodeError, IntoPayload, Payload, PayloadRef, Topic, eve
 use super::batch::{BatchError, check_log};
 use super::error::BroadcastError;
 use super::{Histories, PubSub};
+use crate::access::Removal;
 use crate::cluster::{
     AdapterError, AppendError, Cluster, ConfirmReceiver, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, SharedLogDriver,
     Subsystem, TooLarge,
 };
-use crate::delivery::{Broadcast, Removal, SubscriberId};
+use crate::delivery::{Broadcast, SubscriberId};
 use crate::history::{HistoryId, KeptBroadcast, now};
 
 /// Events that have a meaning for clients, so applications must not broadcast them. The events that nodes use among

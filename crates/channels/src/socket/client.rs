@@ -18,13 +18,13 @@ use wingbeat_transport::{ConnectionHandle, SocketOptions};
 use super::options::MountOptions;
 use super::routes::RouteTable;
 use super::{Socket, Transport};
+use crate::access::{CheckedUpTo, Removals};
 use crate::handle::{EndpointHandle, EndpointState};
 use crate::limits::MountLimits;
 use crate::reason::Reason;
 use crate::serializers::{SerializerId, Serializers};
 use crate::sse::{self, OneLineJson};
 use crate::telemetry::{Histogram, NamedClient, PeerIp, Tally, Telemetry, client_span};
-use crate::worker::{CheckedUpTo, Removals};
 
 const STATE_OF_SOCKET: &str = "a socket is mounted only on an endpoint with its type of state";
 

@@ -7,7 +7,7 @@ use wingbeat_phoenix::Payload;
 use wingbeat_transport::{Cause, Closed};
 use wingbeat_websocket::CloseCode;
 
-use crate::delivery::RemovalCause;
+use crate::access::RemovalCause;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 use crate::socket::{Client, Transport};

@@ -10,8 +10,8 @@ use wingbeat_base::{error_throttled, random_u64, warn_throttled};
 use super::database::{Changes, Database, DatabaseError};
 use super::server_lock::ServerLock;
 use super::{Exchange, NotStored, POLL_INTERVAL, StateFile, StoredUser, Unwritten};
-use crate::delivery::Removal;
-use crate::history::{Revocation, RevocationKey, now};
+use crate::access::{Removal, Revocation, RevocationKey};
+use crate::history::now;
 use crate::presence::PresenceKey;
 use crate::pubsub::PubSub;
 

@@ -24,7 +24,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::oneshot;
 
-use crate::history::{Revocation, RevocationKey};
+use crate::access::{Revocation, RevocationKey};
 use crate::presence::PresenceKey;
 
 /// How often the keeper looks for the changes of other servers.

@@ -9,7 +9,8 @@ use wingbeat_transport::EncodedMessage;
 use wingbeat_transport::hooks::QueueCharge;
 
 use super::recipient::{Recipient, RecipientEnding};
-use crate::delivery::{Broadcast, MemberId, RemovalCause, WorkerSet};
+use crate::access::RemovalCause;
+use crate::delivery::{Broadcast, MemberId, WorkerSet};
 use crate::history::{Feed, Serial};
 
 /// A message to the [`Deliveries`](super::Deliveries) of a worker.
@@ -77,7 +78,7 @@ pub(super) struct PostedRemoval {
     /// The topic that the client is kicked from; `None` for a logout.
     pub(super) topic: Option<Topic>,
     pub(super) cause: RemovalCause,
-    /// When the node has learnt of the removal; see [`Removals::note_removal`](super::Removals::note_removal).
+    /// When the node has learnt of the removal; see [`Removals::note_removal`](crate::access::Removals::note_removal).
     pub(super) time: u64,
     /// Counts the event against the memory limit for waiting removals, until the event is dropped.
     pub(super) _bytes: QueueCharge,

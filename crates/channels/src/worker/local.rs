@@ -15,10 +15,8 @@ use wingbeat_transport::{EncodedMessage, SendError};
 
 use super::event::{PostedRemoval, WorkerEvent};
 use super::post::{self, Poster};
-use super::removals::{Missed, Removals};
-use crate::delivery::{
-    Broadcast, BroadcastContext, MemberId, Removal, RemovalCause, SubscriberId, Subscribers, WorkerSet,
-};
+use crate::access::{Missed, Removal, RemovalCause, Removals};
+use crate::delivery::{Broadcast, BroadcastContext, MemberId, SubscriberId, Subscribers, WorkerSet};
 use crate::history::Feed;
 
 /// The approximate memory of a waiting removal, without its text, in bytes.

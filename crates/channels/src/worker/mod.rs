@@ -18,7 +18,6 @@ mod history_members;
 mod local;
 pub(crate) mod post;
 mod recipient;
-mod removals;
 mod topic_count;
 mod user_connections;
 
@@ -28,7 +27,6 @@ pub(crate) use deliveries::Deliveries;
 pub(crate) use local::LocalDelivery;
 pub use recipient::Recipient;
 pub(crate) use recipient::fan_out_change;
-pub(crate) use removals::{CheckedUpTo, MissCounts, Missed, Removals, StaleLogin};
 pub use topic_count::TopicCount;
 pub(crate) use topic_count::{add_up, count_members, count_topics};
 pub(crate) use user_connections::list_connections;

@@ -19,7 +19,8 @@ use wingbeat_transport::workers::Turn;
 
 use super::event::WorkerEvent;
 use super::local::LocalDelivery;
-use crate::delivery::{Broadcast, MemberId, MemberIndex, Registry, SocketCommand, SubscriberId, fastlane, shrink};
+use crate::delivery::{Broadcast, MemberId, MemberIndex, Registry, SocketCommand, SubscriberId, fastlane};
+use crate::maps::shrink;
 use crate::reason::Reason;
 use crate::telemetry::NamedClient;
 

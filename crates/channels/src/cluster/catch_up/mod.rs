@@ -15,10 +15,6 @@
 //! The shared log cannot do this job: NATS without JetStream and the adapters of applications may have none, and a
 //! broker that restarts may lose it just when nodes need it.
 
-mod cut;
-mod journal;
-mod message;
-mod series;
 #[cfg(test)]
 mod tests;
 
@@ -32,16 +28,14 @@ use tokio::time::Instant;
 use wingbeat_base::{random_u64, warn_throttled};
 use wingbeat_phoenix::PayloadRef;
 
-use self::journal::Journal;
-pub(super) use self::message::CatchUpMessage;
-use self::message::{AgedNumber, NodeRunId, RemovalId, RemovalRecord};
-use self::series::Time;
 use super::adapter::AdapterError;
 use super::nodes::Announcement;
 use super::outbound::Cluster;
-use crate::delivery::Removal;
+pub(super) use crate::access::catch_up::CatchUpMessage;
+use crate::access::catch_up::{AgedNumber, Journal, NodeRunId, RemovalId, RemovalRecord, Time};
+use crate::access::{Missed, Removal};
 use crate::envelope::{Envelope, TooLarge};
-use crate::worker::{LocalDelivery, Missed};
+use crate::worker::LocalDelivery;
 
 /// The most bytes of removals in one answer to another node. The limit is lower if the adapter's envelopes are small.
 const MAX_ANSWER_BYTES: usize = 128 << 10;

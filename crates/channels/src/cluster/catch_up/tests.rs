@@ -5,9 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 use wingbeat_base::SeededRandom;
 use wingbeat_transport::hooks::ServerMemory;
 
-use super::journal::MissCause;
-use super::message::{NodeRunId, Offer};
 use super::*;
+use crate::access::catch_up::{MissCause, Offer};
 use crate::cluster::announcer::TICK;
 use crate::times::ANNOUNCEMENT_INTERVAL;
 

@@ -27,7 +27,8 @@ use super::nodes::Nodes;
 use super::outage::{SharedLogCall, SharedLogOutage};
 use super::outbound::Cluster;
 use super::shared_log::SharedLog;
-use crate::delivery::{Broadcast, Removal};
+use crate::access::Removal;
+use crate::delivery::Broadcast;
 use crate::envelope::TooLarge;
 use crate::history::{
     AppendAnswer, AppendStep, ClusterView, FLUSH_PATIENCE, Feed, FlushStep, HistorySummary, LogLimits, LogMessage,

@@ -4,10 +4,10 @@ use tokio::time::sleep_until;
 use wingbeat_base::{LogThrottle, random_u64};
 
 use super::{Destination, SharedLogDriver, WARN_EVERY};
+use crate::access::Removal;
 use crate::cluster::LogEntry;
 use crate::cluster::adapter::AdapterError;
 use crate::cluster::outage::SharedLogCall;
-use crate::delivery::Removal;
 use crate::history::{Loss, ReadAnswer, ReadStep, now};
 
 impl SharedLogDriver {

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::Revocations;
-use super::revocation::{Revocation, RevocationKey, since_1970};
+use crate::access::revocation::{Revocation, RevocationKey, since_1970};
 
 /// How long after a revocation a token that was signed in the same second may still be on its way to the server.
 const IN_TRANSIT_FOR: Duration = Duration::from_secs(3);

@@ -12,8 +12,8 @@ use serde_json::value::{RawValue, to_raw_value};
 use wingbeat_phoenix::hooks::TopicPattern;
 use wingbeat_phoenix::{Payload, PayloadRef, Topic, events};
 
-use super::expired::{ExpiredSummary, SUMMARIES};
-use super::revocation::{Revocation, RevocationKey};
+use crate::access::expired::{ExpiredSummary, SUMMARIES};
+use crate::access::revocation::{Revocation, RevocationKey};
 use crate::delivery::{LogPlace, Position, Stamp};
 use crate::envelope::Envelope;
 use crate::history::marks::NO_MARK;
@@ -52,12 +52,12 @@ struct StoredRevocation {
 }
 
 impl ExpiredSummary {
-    pub(super) fn to_key(&self) -> RevocationKey {
+    pub(crate) fn to_key(&self) -> RevocationKey {
         RevocationKey::new(&format!("{SUMMARY_KEY_START}{}:{}", self.index, STANDARD.encode(self.filter)), None)
     }
 
     /// `None` if this is an ordinary revocation.
-    pub(super) fn read(key: &RevocationKey, newest: Revocation) -> Option<Self> {
+    pub(crate) fn read(key: &RevocationKey, newest: Revocation) -> Option<Self> {
         if key.topic.is_some() {
             return None;
         }
@@ -88,7 +88,7 @@ impl RevocationKey {
         self.to_stored().len()
     }
 
-    pub(super) fn to_stored(&self) -> Cow<'_, str> {
+    pub(crate) fn to_stored(&self) -> Cow<'_, str> {
         let user = self.user.as_str();
         let Some(topic) = &self.topic else { return user.into() };
         let names = serde_json::to_string(&[user, topic.as_str()]).expect("strings are valid JSON");

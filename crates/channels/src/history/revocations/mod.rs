@@ -9,11 +9,8 @@
 //! a new token. Instead, a node logs the user out itself if the revocation is new to it and covers a token that it has
 //! accepted. A revocation for one topic takes the same way, with a kick in place of the logout. This folder does no IO.
 
-mod accepted;
 mod decision;
-mod expired;
 mod message;
-mod revocation;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -22,14 +19,13 @@ use std::time::{Duration, Instant};
 use wingbeat_base::error_throttled;
 use wingbeat_phoenix::Topic;
 
-use self::accepted::AcceptedTokens;
 pub(crate) use self::decision::TokenVerdict;
-pub(crate) use self::expired::ExpiredRevocations;
-use self::expired::SUMMARIES;
 pub(crate) use self::message::RevocationBroadcast;
-pub(crate) use self::revocation::{Revocation, RevocationKey};
 use super::moment::Moment;
 use super::shared_log::entry::LogMessage;
+use crate::access::accepted::AcceptedTokens;
+use crate::access::expired::{ExpiredRevocations, SUMMARIES};
+pub(crate) use crate::access::{Revocation, RevocationKey};
 
 /// The API refuses further revocations once they take this many bytes.
 pub(super) const MAX_REVOCATION_BYTES: usize = 24 << 20;

@@ -10,7 +10,8 @@ use super::broker::{LogBounds, LogCapacity, LogEntry};
 use super::control::ControlMessage;
 use super::entry::EntryContent;
 use super::node::{AppendAnswer, ClusterView, LogNode, ReadAnswer, UpkeepAnswer};
-use crate::history::{Feed, FeedSource, History, HistorySummary, LogShare, Patterns, Revocation, now};
+use crate::access::Revocation;
+use crate::history::{Feed, FeedSource, History, HistorySummary, LogShare, Patterns, now};
 
 /// Gives these payloads, as messages between nodes in the shared log, to a node that has revocations and the
 /// history `log:*`.

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use wingbeat_phoenix::Topic;
 
 use super::{PresenceShard, ShardContext};
-use crate::delivery::shrink;
+use crate::maps::shrink;
 use crate::presence::consumer::TrackerRunner;
 use crate::presence::options::PresenceRule;
 use crate::presence::pending_diff::JoinsAndLeaves;

@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use rusqlite::{Connection, ErrorCode, OpenFlags, Params, Row, TransactionBehavior, params};
 
 use super::{NotStored, StoredUser};
-use crate::history::{ExpiredRevocations, Revocation, RevocationKey};
+use crate::access::{ExpiredRevocations, Revocation, RevocationKey};
 use crate::presence::PresenceKey;
 
 const APPLICATION_ID: i64 = 0x5742_7374;

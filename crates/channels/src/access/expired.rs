@@ -11,17 +11,17 @@ use sha2::{Digest as _, Sha256};
 
 use super::revocation::{Revocation, RevocationKey};
 
-pub(super) const SUMMARIES: usize = 16;
-pub(super) const FILTER_BYTES: usize = 512;
+pub(crate) const SUMMARIES: usize = 16;
+pub(crate) const FILTER_BYTES: usize = 512;
 const BITS_PER_KEY: usize = 4;
 
 /// Some expired revocations; see the [module](self).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct ExpiredSummary {
+pub(crate) struct ExpiredSummary {
     /// Which of the [`SUMMARIES`] this is.
-    pub(super) index: usize,
-    pub(super) newest: Revocation,
-    pub(super) filter: [u8; FILTER_BYTES],
+    pub(crate) index: usize,
+    pub(crate) newest: Revocation,
+    pub(crate) filter: [u8; FILTER_BYTES],
 }
 
 /// The summaries of all expired revocations.
@@ -76,7 +76,7 @@ impl ExpiredRevocations {
     }
 
     /// The summary with this index, in the form in which it is stored.
-    pub(super) fn stored(&self, index: usize) -> Option<(RevocationKey, Revocation)> {
+    pub(crate) fn stored(&self, index: usize) -> Option<(RevocationKey, Revocation)> {
         self.0[index].as_ref().map(|summary| (summary.to_key(), summary.newest))
     }
 
@@ -91,7 +91,7 @@ impl ExpiredRevocations {
     }
 
     /// If a revocation of `key` may have expired, returns one that is at least as late.
-    pub(super) fn find(&self, key: &RevocationKey) -> Option<Revocation> {
+    pub(crate) fn find(&self, key: &RevocationKey) -> Option<Revocation> {
         if self.is_empty() {
             return None;
         }

@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 use wingbeat_phoenix::Topic;
 
 use super::message::{AgedNumber, RemovalRecord};
-use crate::delivery::Removal;
+use crate::access::Removal;
 
 /// The memory of a removal besides its text, roughly.
 const OVERHEAD_BYTES: usize = 128;
 
 /// Milliseconds since this node started. A removal with a negative time is older than the node, and so concerns none of
 /// the node's clients.
-pub(super) type Time = i64;
+pub(crate) type Time = i64;
 
 /// The number of a removal, and the latest time at which it can have been made.
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,7 +35,7 @@ impl DatedNumber {
 }
 
 impl RemovalRecord {
-    pub(super) fn new(at: AgedNumber, Removal { id, topic }: &Removal) -> Self {
+    pub(crate) fn new(at: AgedNumber, Removal { id, topic }: &Removal) -> Self {
         Self { at, id: id.to_string(), topic: topic.as_ref().map(Topic::to_string) }
     }
 

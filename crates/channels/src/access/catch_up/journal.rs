@@ -10,7 +10,7 @@ use wingbeat_transport::hooks::{QueueAccount, ServerMemory};
 use super::cut::{BrokerCutoff, MARGIN, MAX_CUT};
 use super::message::{CatchUpMessage, NodeRunId, Offer, RemovalId, RemovalRecord};
 use super::series::{DatedNumber, RemovalSeries, Time};
-use crate::delivery::Removal;
+use crate::access::Removal;
 
 /// How long removals are kept.
 const KEEP_FOR: Time = MAX_CUT + MARGIN;
@@ -42,7 +42,7 @@ const ALIVE_FOR: u32 = crate::times::REMOVALS_GONE_AFTER.as_secs() as u32;
 
 /// Why a node may have missed logouts or kicks that it can no longer fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum MissCause {
+pub(crate) enum MissCause {
     #[error("it was cut off from the broker for more than 5 minutes")]
     LongCut,
     #[error("no other node has them any more")]
@@ -71,7 +71,7 @@ struct RunRemovals {
 
 /// The recent logouts and kicks of all nodes, and the state of fetching those that this node has missed.
 #[derive(Debug, Default)]
-pub(super) struct Journal {
+pub(crate) struct Journal {
     own: NodeRunId,
     /// The removals of each node process, including this one.
     sources: BTreeMap<NodeRunId, RunRemovals>,
@@ -96,7 +96,7 @@ pub(super) struct Journal {
 }
 
 impl Journal {
-    pub(super) fn new(own: NodeRunId, memory: &ServerMemory) -> Self {
+    pub(crate) fn new(own: NodeRunId, memory: &ServerMemory) -> Self {
         let sources = BTreeMap::from([(own, RunRemovals::default())]);
         Self {
             own,
@@ -109,18 +109,18 @@ impl Journal {
     }
 
     /// The id in the cluster for the next removal that this node makes.
-    pub(super) fn next_label(&self) -> RemovalId {
+    pub(crate) fn next_label(&self) -> RemovalId {
         RemovalId { run: self.own, number: self.made().saturating_add(1) }
     }
 
     /// Records a removal that was made just now, by this node or by another. Returns whether it is new.
-    pub(super) fn add(&mut self, RemovalId { run, number }: RemovalId, removal: &Removal, now: Time) -> bool {
+    pub(crate) fn add(&mut self, RemovalId { run, number }: RemovalId, removal: &Removal, now: Time) -> bool {
         self.add_dated(run, DatedNumber { number, time: now }, removal, now)
     }
 
     /// Handles a message from `node`. Returns the logouts and kicks in it that this node had missed, and must carry
     /// out.
-    pub(super) fn handle_message(&mut self, node: &str, message: CatchUpMessage, now: Time) -> Vec<Removal> {
+    pub(crate) fn handle_message(&mut self, node: &str, message: CatchUpMessage, now: Time) -> Vec<Removal> {
         match message {
             CatchUpMessage::Status { from, offers } => self.handle_status(node, from, offers, now),
             CatchUpMessage::Ask { run, after } if self.questions.len() < MAX_RUNS => {
@@ -139,13 +139,13 @@ impl Journal {
         Vec::new()
     }
 
-    pub(super) fn handle_disconnected(&mut self, now: Time) {
+    pub(crate) fn handle_disconnected(&mut self, now: Time) {
         let alive = self.sources.iter().filter(|(_, source)| source.alive_for > 0 && !source.has_ended);
         self.cut.handle_disconnected(alive.map(|(run, _)| *run), now);
         self.starting_for = 0;
     }
 
-    pub(super) fn handle_connected(&mut self, now: Time) {
+    pub(crate) fn handle_connected(&mut self, now: Time) {
         for source in self.sources.values_mut() {
             source.has_asked = false;
         }
@@ -155,7 +155,7 @@ impl Journal {
     }
 
     /// Records that this process was paused from `begin` until `now`, for example because its machine was frozen.
-    pub(super) fn handle_pause(&mut self, begin: Time, now: Time) {
+    pub(crate) fn handle_pause(&mut self, begin: Time, now: Time) {
         self.starting_for = 0;
         if self.cut.handle_pause(begin, now) {
             self.miss = Some(MissCause::LongCut);
@@ -163,7 +163,7 @@ impl Journal {
     }
 
     /// Call this once a second.
-    pub(super) fn handle_tick(&mut self, now: Time) {
+    pub(crate) fn handle_tick(&mut self, now: Time) {
         // Send a `Status` message, which lists this node's removals, soon after each new one. A node that has lost the
         // envelope of the newest removal learns of it only from that message.
         self.is_status_due |= self.announced != self.made();
@@ -203,14 +203,14 @@ impl Journal {
 
     /// Makes the next [`take_messages`](Self::take_messages) include a `Status` message, which lists the removals that
     /// this node has. With `is_last`, the message also says that this node shuts down.
-    pub(super) fn announce(&mut self, is_last: bool) {
+    pub(crate) fn announce(&mut self, is_last: bool) {
         self.is_status_due = true;
         self.sources.entry(self.own).or_default().has_ended |= is_last;
     }
 
     /// Returns the messages to send, each with the name of the receiving node, or `None` for all nodes. The removals in
     /// one answer take up to `max_bytes`.
-    pub(super) fn take_messages(&mut self, max_bytes: usize, now: Time) -> Vec<(Option<String>, CatchUpMessage)> {
+    pub(crate) fn take_messages(&mut self, max_bytes: usize, now: Time) -> Vec<(Option<String>, CatchUpMessage)> {
         let mut messages = Vec::new();
         if std::mem::take(&mut self.is_status_due) {
             self.announced = self.made();
@@ -232,7 +232,7 @@ impl Journal {
     }
 
     /// Returns the cause if the node may have missed removals. The caller must then make its users log in again.
-    pub(super) fn take_miss(&mut self, now: Time) -> Option<MissCause> {
+    pub(crate) fn take_miss(&mut self, now: Time) -> Option<MissCause> {
         let cause = self.miss.take()?;
         self.logins_since = now;
         Some(cause)

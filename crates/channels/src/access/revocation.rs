@@ -45,19 +45,19 @@ impl Revocation {
         next.saturating_sub(since_1970(now)).min(Duration::from_secs(1))
     }
 
-    pub(super) fn time(self) -> Duration {
+    pub(crate) fn time(self) -> Duration {
         Duration::from_millis(self.at_ms)
     }
 
-    pub(super) fn covers(self, issued_at: SystemTime) -> bool {
+    pub(crate) fn covers(self, issued_at: SystemTime) -> bool {
         since_1970(issued_at) < self.time()
     }
 
-    pub(super) fn age(self, now: SystemTime) -> Duration {
+    pub(crate) fn age(self, now: SystemTime) -> Duration {
         since_1970(now).saturating_sub(self.time())
     }
 }
 
-pub(super) fn since_1970(time: SystemTime) -> Duration {
+pub(crate) fn since_1970(time: SystemTime) -> Duration {
     time.duration_since(UNIX_EPOCH).unwrap_or_default()
 }

@@ -5,24 +5,24 @@ use serde::{Deserialize, Serialize};
 
 /// Identifies one run of a node: one process, from its start to its end. The node's name is not enough, because a node
 /// can restart under the same name.
-pub(super) type NodeRunId = u64;
+pub(crate) type NodeRunId = u64;
 
 /// Identifies a removal in the whole cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct RemovalId {
-    pub(super) run: NodeRunId,
+pub(crate) struct RemovalId {
+    pub(crate) run: NodeRunId,
     /// The number of the removal. Each node process counts its removals from 1.
-    pub(super) number: u64,
+    pub(crate) number: u64,
 }
 
 impl RemovalId {
     /// Encodes this id for the `origin` field of the removal's envelope. The payload of a `disconnect` has no
     /// place for it, because it belongs to the application.
-    pub(super) fn to_origin(self) -> String {
+    pub(crate) fn to_origin(self) -> String {
         format!("\0{:x}:{:x}", self.run, self.number)
     }
 
-    pub(super) fn from_origin(origin: &str) -> Option<Self> {
+    pub(crate) fn from_origin(origin: &str) -> Option<Self> {
         let (run, number) = origin.strip_prefix('\0')?.split_once(':')?;
         Some(Self { run: u64::from_str_radix(run, 16).ok()?, number: u64::from_str_radix(number, 16).ok()? })
     }
@@ -45,22 +45,22 @@ pub(crate) enum CatchUpMessage {
 /// The removals of one node process that the sender can supply.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Offer {
-    pub(super) run: NodeRunId,
+    pub(crate) run: NodeRunId,
     /// The sender has received all removals up to this one, although it may have forgotten the oldest.
-    pub(super) up_to: AgedNumber,
+    pub(crate) up_to: AgedNumber,
     /// Whether the process has shut down, and `up_to` is its last removal.
-    pub(super) has_ended: bool,
+    pub(crate) has_ended: bool,
 }
 
 /// The number of a removal, and a lower bound of its age in milliseconds.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct AgedNumber(pub(super) u64, pub(super) u32);
+pub(crate) struct AgedNumber(pub(crate) u64, pub(crate) u32);
 
 /// One logout or kick, as a node sends it to a node that may have missed it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RemovalRecord {
-    pub(super) at: AgedNumber,
-    pub(super) id: String,
+    pub(crate) at: AgedNumber,
+    pub(crate) id: String,
     /// The topic that the client is kicked from; `None` for a logout.
-    pub(super) topic: Option<String>,
+    pub(crate) topic: Option<String>,
 }

@@ -15,7 +15,8 @@ use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, watch};
 use wingbeat_base::bucket::nanos;
 
-use crate::delivery::{Removal, shrink};
+use crate::access::Removal;
+use crate::maps::shrink;
 use crate::reason::Reason;
 
 /// How long a removal is remembered. It must outlast a `connect` that is running, which may take 10 s by default.
