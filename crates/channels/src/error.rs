@@ -72,6 +72,12 @@ pub enum Error {
     /// [leases](crate::Adapter::leases).
     #[error("online reports need an adapter with leases: without them the nodes cannot choose the one that reports")]
     OnlineWithoutLeases,
+    /// The endpoint [has revocations](crate::Endpoint::with_revocations), but no place to keep them across a restart.
+    #[error(
+        "a restart would undo all revocations, because they have no store: call Endpoint::with_state_file (feature \
+         state-file) or with_adapter, or call with_revocations_in_memory to accept that"
+    )]
+    RevocationsWithoutStore,
     /// The state file is damaged or can't be read. The string contains its path and explains what to do.
     #[error("cannot load the state file {0}")]
     StateFile(String),

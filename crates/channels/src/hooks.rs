@@ -16,7 +16,7 @@ use wingbeat_transport::observer::Redaction;
 pub use self::settings::{
     check_secret, count_api_keys, describe_rate_limits, listen_address, standalone_mount_options,
 };
-use crate::access::CheckedUpTo;
+use crate::access::{CheckedUpTo, SessionId};
 use crate::channel::{Channel, ChannelCommand, ChannelExpiry, Context, ExpiryPlan, Reply};
 pub use crate::channel::{ForwardedOutcome, PushForwarder};
 pub use crate::cluster::{
@@ -29,6 +29,7 @@ use crate::endpoint::Endpoint;
 pub use crate::endpoint::assets::BUNDLE as CLIENT_BUNDLE;
 use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
+use crate::history::now;
 pub use crate::pubsub::sending::LogConfirmation;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
@@ -199,8 +200,26 @@ pub fn enforce_topic_revocations(endpoint: &EndpointHandle) {
 /// later, so a channel can keep the result.
 #[must_use]
 pub fn is_revoked_in(endpoint: &EndpointHandle, user: &str, topic: &str, issued_at: Option<SystemTime>) -> bool {
-    let histories = endpoint.pubsub().histories();
-    histories.is_some_and(|histories| histories.feed().is_revoked_in(user, topic, issued_at, SystemTime::now()))
+    let revocations = endpoint.pubsub().access().revocations();
+    revocations.is_some_and(|revocations| revocations.is_revoked_in(user, topic, issued_at, now().wall))
+}
+
+/// [`check_revocation`](EndpointHandle::check_revocation) for a token that may have a session.
+///
+/// # Errors
+/// As `check_revocation`.
+pub async fn check_token(
+    endpoint: &EndpointHandle,
+    user: &str,
+    issued_at: Option<SystemTime>,
+    session: Option<&str>,
+) -> Result<(), Refusal> {
+    endpoint.check_token(user, issued_at, session).await
+}
+
+#[must_use]
+pub fn has_broker(endpoint: &EndpointHandle) -> bool {
+    endpoint.pubsub().cluster().is_some()
 }
 
 /// Whether `envelope` holds a logout or a kick of at most `max_bytes`.
@@ -270,12 +289,14 @@ pub struct RemovalCheck {
 impl RemovalCheck {
     /// Only later logouts and kicks count.
     pub fn new(endpoint: &EndpointHandle, socket_id: &str) -> Self {
-        Self { socket_id: socket_id.into(), checked: endpoint.pubsub().local().removals.up_to_now() }
+        Self { socket_id: socket_id.into(), checked: endpoint.pubsub().access().removals.up_to_now() }
     }
 
-    /// Whether the client was logged out, or kicked from `topic`.
+    /// Whether the client's user was logged out everywhere, or kicked from `topic`. After the logout of one session,
+    /// the client's own worker withdraws its calls.
     pub fn is_removed(&self, endpoint: &EndpointHandle, topic: &str) -> bool {
-        endpoint.pubsub().local().removals.find(Some(&self.socket_id), Some(topic), &self.checked).is_some()
+        let removals = &endpoint.pubsub().access().removals;
+        removals.find(Some(&self.socket_id), SessionId::UNKNOWN, Some(topic), &self.checked).is_some()
     }
 }
 

@@ -14,9 +14,9 @@ const EXAMPLE: &str = "Example: give each user a private topic that stores misse
   export WINGBEAT_API_KEY=$(openssl rand -hex 32)
   wingbeat serve --allow 'inbox:{sub}' --history 'inbox:*'
 
-Your backend signs a token (JWT) with sub and exp claims, and the client uses
-it to connect to ws://127.0.0.1:4000/socket. To broadcast, your backend sends
-a POST request to /api/broadcast with the API key.
+Your backend signs a token (JWT) with sub, iat and exp claims, and the client
+uses it to connect to ws://127.0.0.1:4000/socket. To broadcast, your backend
+sends a POST request to /api/broadcast with the API key.
 
 This example runs the standalone server, which replaces the demo chat when you
 pass --jwt-secret, --allow, --public, --history, --origin, --standalone, or any

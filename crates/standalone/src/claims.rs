@@ -36,6 +36,7 @@ struct RawClaims<'a> {
     #[serde(borrow)]
     sub: Option<&'a RawValue>,
     iat: Option<&'a RawValue>,
+    sid: Option<&'a RawValue>,
     info: Option<&'a RawValue>,
     topics: Option<&'a RawValue>,
 }
@@ -45,6 +46,8 @@ pub(crate) struct UserClaims {
     /// The id of the user, from whichever claim holds it.
     pub(crate) sub: Box<str>,
     pub(crate) issued_at: Option<SystemTime>,
+    /// The claim `sid`, if it is a string or a number. A token without one is safe, because each logout revokes it.
+    pub(crate) session: Option<Box<str>>,
     pub(crate) expires_at: SystemTime,
     pub(crate) rules: Box<[TopicRule]>,
     rare: Option<Box<RareClaims>>,
@@ -79,6 +82,7 @@ impl UserClaims {
         Ok(Self {
             sub: user_id(user).map_err(named(&names.user))?,
             issued_at: raw.iat.map(|iat| issued_at(iat.get())).transpose().map_err(named("iat"))?,
+            session: raw.sid.and_then(text),
             expires_at,
             rare: RareClaims::read(json, raw.info, names)?,
             rules: rules(raw.topics.map_or("{}", as_map)).map_err(named("topics"))?,
@@ -149,7 +153,7 @@ fn as_map(json: &RawValue) -> &str {
 fn issued_at(json: &str) -> Result<SystemTime, String> {
     let since_1970 = json.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
     let since_1970 = since_1970.ok_or_else(|| unexpected("seconds since 1970", json))?;
-    let time = UNIX_EPOCH.checked_add(since_1970).filter(|time| *time <= SystemTime::now() + MAX_AHEAD);
+    let time = UNIX_EPOCH.checked_add(since_1970).filter(|time| *time <= wingbeat_base::wall_time() + MAX_AHEAD);
     time.ok_or_else(|| format!("expected seconds since 1970, found {}, which is in the future", since_1970.as_secs()))
 }
 

@@ -11,7 +11,7 @@ use std::sync::Once;
 use std::time::Duration;
 
 use serde_json::value::RawValue;
-use wingbeat::channels::hooks::with_logged_cause;
+use wingbeat::channels::hooks::{check_token, has_broker, with_logged_cause};
 use wingbeat::jwt::Verifier;
 use wingbeat::jwt::hooks::verify_and_show;
 use wingbeat::phoenix::events;
@@ -24,6 +24,10 @@ use crate::rules::{Placeholders, Rights, TopicRule};
 /// Supabase's clients.
 const RESERVED_PREFIXES: [&str; 3] = ["phx_", "realtime:", "private/realtime:"];
 
+/// Without this refusal, such a token would work until its user's first logout, and never afterward.
+const NO_IAT: &str = "the token's claim iat is missing: sign the time of issue, so that the token can be revoked, or \
+                      start the server with --revoke-for off";
+
 /// The token of a client's socket, and that of its join.
 pub(crate) type Tokens<'a> = [Option<&'a UserClaims>; 2];
 
@@ -32,8 +36,9 @@ pub(crate) struct AccessRules {
     /// Verifies tokens. `None` if the server has only public topics, and so needs no key.
     pub(crate) verifier: Option<Verifier>,
     pub(crate) names: ClaimNames,
-    /// How long a revocation lasts; `None` if revocations are turned off.
+    /// The shortest time for which a revocation is kept; `None` if revocations are turned off.
     pub(crate) revoke_for: Option<Duration>,
+    pub(crate) has_api_key: bool,
     /// The rules for everybody.
     pub(crate) public: Vec<TopicRule>,
     /// The rules for each valid token.
@@ -63,6 +68,9 @@ impl AccessRules {
             name_user(logged(Refusal::reason(why), user.as_deref()), user.as_deref())
         })?;
         if self.revoke_for.is_some() {
+            if claims.issued_at.is_none() && (self.has_api_key || has_broker(endpoint)) {
+                return Err(logged(Refusal::reason(NO_IAT), Some(&claims.sub)).with_socket_id(&claims.sub));
+            }
             check_revocation(&claims, endpoint).await?;
         }
         Ok(claims)
@@ -103,14 +111,8 @@ impl AccessRules {
             "right": "join",
             "patterns": patterns,
         });
-        if let Some((name, claims)) = stale {
+        if let Some((name, _)) = stale {
             payload["stale"] = name.into();
-            if let Some(claims) = claims
-                && claims.issued_at.is_none()
-            {
-                let advice = "give tokens an iat: without it, new tokens are revoked, too";
-                wingbeat_base::log_throttled!(info, socket_id = &*claims.sub, topic, advice, "refused a join");
-            }
         }
         Refusal::with(payload)
     }
@@ -127,7 +129,7 @@ impl AccessRules {
 
 async fn check_revocation(claims: &UserClaims, endpoint: &EndpointHandle) -> Result<(), Refusal> {
     static ADVICE: Once = Once::new();
-    endpoint.check_revocation(&claims.sub, claims.issued_at).await.inspect_err(|refusal| {
+    check_token(endpoint, &claims.sub, claims.issued_at, claims.session.as_deref()).await.inspect_err(|refusal| {
         if refusal.status().is_server_error() {
             let text = "logins wait for the revocations: if the broker cannot keep a shared log, use --revoke-for off";
             ADVICE.call_once(|| tracing::warn!("{text}"));

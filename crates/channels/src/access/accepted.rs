@@ -9,15 +9,15 @@ use std::time::SystemTime;
 
 /// The time of issue of the oldest accepted token, by 16 bits of a hash of the user's id. It takes at most about 3 MiB.
 #[derive(Debug, Default)]
-pub(crate) struct AcceptedTokens(HashMap<u16, SystemTime>);
+pub(super) struct AcceptedTokens(HashMap<u16, SystemTime>);
 
 impl AcceptedTokens {
-    pub(crate) fn add(&mut self, user: &str, issued_at: SystemTime) {
+    pub(super) fn add(&mut self, user: &str, issued_at: SystemTime) {
         let oldest = self.0.entry(slot(user)).or_insert(issued_at);
         *oldest = issued_at.min(*oldest);
     }
 
-    pub(crate) fn oldest(&self, user: &str) -> Option<SystemTime> {
+    pub(super) fn oldest(&self, user: &str) -> Option<SystemTime> {
         self.0.get(&slot(user)).copied()
     }
 }

@@ -6,12 +6,14 @@
 
 use wingbeat_phoenix::{Payload, Topic, events};
 
-/// A logout or a kick of all sockets with one id.
+use super::scope::{Scope, SessionId};
+
+/// A logout or a kick of the sockets with one id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Removal {
     pub(crate) id: Topic,
-    /// The topic of a kick; `None` for a logout.
-    pub(crate) topic: Option<Topic>,
+    /// A topic makes the removal a kick. The other scopes make it a logout.
+    pub(crate) scope: Scope,
 }
 
 #[derive(serde::Deserialize)]
@@ -19,40 +21,63 @@ struct KickPayload {
     topic: String,
 }
 
+/// A node that knows no sessions ignores this field, and so logs out all sessions of the user.
+#[derive(serde::Deserialize)]
+struct SessionLogoutPayload {
+    revoked_session: String,
+}
+
 impl Removal {
+    pub(crate) fn logout(id: Topic) -> Self {
+        Self { id, scope: Scope::Everywhere }
+    }
+
     /// Classifies a message to the topic `id`. Returns `None` for an ordinary broadcast. Call this only where a
     /// message enters the node, and pass the result on.
     #[inline]
     pub(crate) fn of(id: &Topic, event: &str, payload: &Payload) -> Option<Self> {
         match event {
-            events::DISCONNECT => Some(Self { id: id.clone(), topic: None }),
+            events::DISCONNECT => Some(Self::parse_logout(id, payload)),
             events::KICK => Self::parse_kick(id, payload),
             _ => None,
         }
     }
 
     #[cold]
+    fn parse_logout(id: &Topic, payload: &Payload) -> Self {
+        let named = payload.parse::<SessionLogoutPayload>().ok();
+        let session = named.and_then(|named| SessionId::from_text(&named.revoked_session));
+        Self { id: id.clone(), scope: session.map_or(Scope::Everywhere, Scope::Session) }
+    }
+
+    #[cold]
     fn parse_kick(id: &Topic, payload: &Payload) -> Option<Self> {
         let KickPayload { topic } = payload.parse().ok()?;
-        Some(Self { id: id.clone(), topic: Some(topic.into()) })
+        Some(Self { id: id.clone(), scope: Scope::Topic(topic.into()) })
     }
 
     /// The event of the broadcast that carries this removal.
     pub(crate) fn event(&self) -> &'static str {
-        if self.topic.is_some() { events::KICK } else { events::DISCONNECT }
+        if self.scope.topic().is_some() { events::KICK } else { events::DISCONNECT }
     }
 
     /// The payload of the broadcast that carries this removal.
     pub(crate) fn payload(&self) -> Payload {
-        let Some(topic) = &self.topic else { return Payload::empty() };
-        Payload::json(&serde_json::json!({ "topic": topic.as_str() })).expect("a string")
+        match &self.scope {
+            Scope::Everywhere => Payload::empty(),
+            // Only a revocation logs out one session.
+            Scope::Session(_) => self.payload_of_revocation(),
+            Scope::Topic(topic) => Payload::json(&serde_json::json!({ "topic": topic.as_str() })).expect("a string"),
+        }
     }
 
     /// As [`payload`](Self::payload), for the removal that follows a revocation.
     pub(crate) fn payload_of_revocation(&self) -> Payload {
         let mut payload = serde_json::json!({ "revoked": true });
-        if let Some(topic) = &self.topic {
-            payload["topic"] = topic.as_str().into();
+        match &self.scope {
+            Scope::Everywhere => {}
+            Scope::Session(session) => payload["revoked_session"] = session.to_text().into(),
+            Scope::Topic(topic) => payload["topic"] = topic.as_str().into(),
         }
         Payload::json(&payload).expect("a string and a boolean")
     }

@@ -15,7 +15,8 @@ use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, watch};
 use wingbeat_base::bucket::nanos;
 
-use crate::access::Removal;
+use super::removal::Removal;
+use super::scope::{Scope, SessionId};
 use crate::maps::shrink;
 use crate::reason::Reason;
 
@@ -99,6 +100,7 @@ struct AddedKey {
 #[derive(Hash)]
 enum RemovalKey<'a> {
     Logout { id: &'a str },
+    SessionLogout { id: &'a str, session: SessionId },
     AnyKick { id: &'a str },
     Kick { id: &'a str, topic: &'a str },
 }
@@ -118,12 +120,13 @@ impl Removals {
     /// Records a removal. Call this before the removal is posted to the workers, so that a socket that opens meanwhile
     /// finds it in this table. Returns the time of the removal, in nanoseconds since the start. No two removals have
     /// the same time.
-    pub(crate) fn note_removal(&self, Removal { id, topic }: &Removal) -> u64 {
+    pub(crate) fn note_removal(&self, Removal { id, scope }: &Removal) -> u64 {
         self.change(|recent, time| {
             let mut add = |key: RemovalKey<'_>| recent.add(self.hasher.hash_one(key), time);
-            match topic {
-                None => add(RemovalKey::Logout { id }),
-                Some(topic) => {
+            match scope {
+                Scope::Everywhere => add(RemovalKey::Logout { id }),
+                Scope::Session(session) => add(RemovalKey::SessionLogout { id, session: *session }),
+                Scope::Topic(topic) => {
                     add(RemovalKey::AnyKick { id });
                     add(RemovalKey::Kick { id, topic });
                 }
@@ -152,16 +155,15 @@ impl Removals {
         self.changed.notified()
     }
 
-    /// Checks that no logout has followed the login of a socket that opens. The login was checked at `login_time` or
-    /// later.
+    /// Checks that no logout has followed the login of a socket that opens, or that changes its session. The login was
+    /// checked at `login_time` or later.
     ///
-    /// Call this only after the socket's worker has registered for the socket's id, so that later removals reach the
-    /// worker. Earlier kicks do not concern the socket, because it has no channel yet.
-    pub(crate) fn check_login(&self, id: &str, login_time: Instant, checked: &CheckedUpTo) -> Result<(), StaleLogin> {
+    /// Call this only after the socket's worker has registered for the socket's id and session, so that later removals
+    /// reach the socket.
+    pub(crate) fn check_login(&self, id: &str, session: SessionId, login_time: Instant) -> Result<(), StaleLogin> {
         let since = nanos(login_time.saturating_duration_since(self.started_at));
         let recent = self.recent.read();
-        checked.advance(self.changed_at.load(Ordering::Acquire));
-        if recent.has_after(self.hasher.hash_one(RemovalKey::Logout { id }), since) {
+        if self.has_logout(&recent, id, session, since) {
             return Err(StaleLogin::LoggedOut);
         }
         if recent.unknown_until > since { Err(StaleLogin::Unknown) } else { Ok(()) }
@@ -175,24 +177,37 @@ impl Removals {
     /// Returns `Closed` if the client was logged out after `checked`, and `Kicked` if it was kicked from `topic`.
     /// Advances `checked` if no removal concerns the client, so that the next call takes no lock.
     #[inline]
-    pub(crate) fn find(&self, id: Option<&str>, topic: Option<&str>, checked: &CheckedUpTo) -> Option<&'static Reason> {
+    pub(crate) fn find(
+        &self,
+        id: Option<&str>,
+        session: SessionId,
+        topic: Option<&str>,
+        checked: &CheckedUpTo,
+    ) -> Option<&'static Reason> {
         let id = id?;
         if self.changed_at.load(Ordering::Acquire) == checked.get() {
             return None;
         }
-        self.look_up(id, topic, checked, None)
+        self.look_up(id, session, topic, checked, None)
     }
 
     /// As [`find`](Self::find), for work that can outlive its connection, and so is not stopped by the event of a
     /// removal. If the node may have forgotten or missed a removal after `checked`, the client counts as logged out.
-    pub(crate) fn find_or_assume(&self, id: &str, topic: &str, checked: &CheckedUpTo) -> Option<&'static Reason> {
-        self.look_up(id, Some(topic), checked, Some(&Reason::Closed))
+    pub(crate) fn find_or_assume(
+        &self,
+        id: &str,
+        session: SessionId,
+        topic: &str,
+        checked: &CheckedUpTo,
+    ) -> Option<&'static Reason> {
+        self.look_up(id, session, Some(topic), checked, Some(&Reason::Closed))
     }
 
     #[cold]
     fn look_up(
         &self,
         id: &str,
+        session: SessionId,
         topic: Option<&str>,
         checked: &CheckedUpTo,
         if_unknown: Option<&'static Reason>,
@@ -200,7 +215,7 @@ impl Removals {
         let since = checked.get();
         let recent = self.recent.read();
         let has = |key: RemovalKey<'_>| recent.has_after(self.hasher.hash_one(key), since);
-        if has(RemovalKey::Logout { id }) {
+        if self.has_logout(&recent, id, session, since) {
             return Some(&Reason::Closed);
         }
         // The result if the table has no entry: `if_unknown` applies only if the table may be incomplete.
@@ -214,6 +229,11 @@ impl Removals {
             checked.advance(self.changed_at.load(Ordering::Acquire));
         }
         assumed
+    }
+
+    fn has_logout(&self, recent: &RecentRemovals, id: &str, session: SessionId, since: u64) -> bool {
+        let keys = [RemovalKey::Logout { id }, RemovalKey::SessionLogout { id, session }];
+        keys.iter().any(|key| recent.has_after(self.hasher.hash_one(key), since))
     }
 
     /// Calls `change` with the table and a new, unique time, and wakes the tasks that wait. Returns that time.
@@ -264,19 +284,18 @@ impl RecentRemovals {
 
 #[cfg(test)]
 mod tests {
-    use wingbeat_phoenix::Topic;
-
+    use super::super::RevocationKey;
     use super::*;
 
     fn removal(id: &str, topic: Option<&str>) -> Removal {
-        Removal { id: id.into(), topic: topic.map(Topic::from) }
+        RevocationKey::new(id, topic).to_removal()
     }
 
     #[test]
     fn a_kick_holds_in_its_topic_until_it_is_carried_out() {
         let removals = Removals::new();
         let checked = removals.up_to_now();
-        let find = || ["b", "a"].map(|topic| removals.find(Some("ada"), Some(topic), &checked));
+        let find = || ["b", "a"].map(|topic| removals.find(Some("ada"), SessionId::NONE, Some(topic), &checked));
         removals.note_removal(&removal("bob", None));
         assert_eq!(find(), [None, None]);
         let time = removals.note_removal(&removal("ada", Some("a")));
@@ -288,16 +307,36 @@ mod tests {
     }
 
     #[test]
+    fn the_logout_of_a_session_concerns_no_other_session_or_user() {
+        let removals = Removals::new();
+        let checked = removals.up_to_now();
+        removals.note_removal(&RevocationKey::of_session("ada", SessionId::of(Some("phone"))).to_removal());
+        for row @ (id, session, is_logged_out) in [
+            ("ada", Some("phone"), true),
+            ("ada", Some("tv"), false),
+            ("ada", None, false),
+            ("bob", Some("phone"), false),
+        ] {
+            let session = SessionId::of(session);
+            assert_eq!(removals.find(Some(id), session, None, &checked.clone()).is_some(), is_logged_out, "{row:?}");
+            assert_eq!(removals.check_login(id, session, removals.started_at).is_err(), is_logged_out, "{row:?}");
+        }
+    }
+
+    #[test]
     fn a_full_memory_lets_nobody_through() {
         let removals = Removals::new();
         let (before, checked) = (removals.started_at, removals.up_to_now());
-        let log_in = |at| ["ada", "bob"].map(|id| removals.check_login(id, at, &removals.up_to_now()));
+        let log_in = |at| ["ada", "bob"].map(|id| removals.check_login(id, SessionId::NONE, at));
         removals.note_removal(&removal("ada", None));
         assert_eq!(log_in(before), [Err(StaleLogin::LoggedOut), Ok(())]);
         removals.change(|recent, time| (0..MAX_KEYS).for_each(|_| recent.add(0, time)));
         assert_eq!(removals.recent.read().order.len(), MAX_KEYS);
         assert_eq!(log_in(before), [Err(StaleLogin::Unknown), Err(StaleLogin::Unknown)]);
-        assert_eq!([(); 2].map(|()| removals.find_or_assume("ada", "a", &checked)), [Some(&Reason::Closed); 2]);
+        assert_eq!(
+            [(); 2].map(|()| removals.find_or_assume("ada", SessionId::NONE, "a", &checked)),
+            [Some(&Reason::Closed); 2]
+        );
         assert_eq!(log_in(Instant::now()), [Ok(()), Ok(())]);
     }
 

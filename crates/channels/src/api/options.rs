@@ -81,23 +81,24 @@ impl ApiOptions {
         Self { max_body_bytes, ..self }
     }
 
-    /// Enables the `/revoke` route, which disconnects a user and permanently revokes the tokens issued to them so far.
-    /// The route is disabled by default.
+    /// Enables the `/revoke` route, which logs a user out of one session or everywhere, and permanently revokes their
+    /// tokens. The route is disabled by default.
     ///
-    /// To reject the revoked tokens, your `connect` callback must call
+    /// To reject the revoked tokens, your `connect` callback must call `ConnectInfo::login` or
     /// [`check_revocation`](crate::EndpointHandle::check_revocation).
     ///
-    /// Set `lasting` to the lifetime of your tokens. After that time, the server keeps only a summary of the
-    /// revocation, which can cause other tokens of the same age to be treated as expired.
+    /// The server keeps each revocation until its space is needed, and for at least `lasting`. When it evicts one, all
+    /// tokens that were issued before that revocation count as expired. Set `lasting` to the lifetime of your tokens,
+    /// so that those tokens have expired anyway.
     ///
     /// # Storage
-    /// Nodes share revocations the same way they share a [history](crate::Endpoint::with_history), so your broker must
-    /// support a shared log. Without a broker, call `Endpoint::with_state_file` to keep revocations across a restart. A
+    /// The endpoint fails to start unless it has a place for revocations: a broker that supports a shared log,
+    /// `Endpoint::with_state_file`, or [`with_revocations_in_memory`](crate::Endpoint::with_revocations_in_memory). A
     /// node stores revocations even if it has no API key.
     ///
     /// # Limits
-    /// The route returns 503 once the stored revocations reach 24 MiB. It returns 400 for a request with a `topic`,
-    /// because only the standalone server's channels check revocations for a single topic.
+    /// The route returns 503 once the revocations that are younger than `lasting` reach 24 MiB. It returns 400 for a
+    /// request with a `topic`, because only the standalone server's channels check revocations for a single topic.
     #[must_use]
     pub fn with_revocations(self, lasting: Duration) -> Self {
         Self { revocations: Some(lasting), ..self }

@@ -47,6 +47,8 @@ pub(crate) struct RevokeRequest {
     pub(crate) ids: Vec<String>,
     /// Sorted, and without duplicates. `None` revokes the tokens everywhere, and an empty list nowhere.
     pub(crate) topics: Option<Vec<String>>,
+    /// If set, there is one id, and no list of topics.
+    pub(crate) session: Option<String>,
 }
 
 impl RevokeRequest {
@@ -149,18 +151,24 @@ pub(crate) fn parse_batch(text: &str) -> Result<Vec<ApiMessage>, InvalidField> {
     messages.null_as("[]").list(|item| message(fields(item.json, item.name, MESSAGE_FIELDS)?))
 }
 
-/// Reads `{"id" or "ids"}`, with an optional `"topic"` or `"topics"`. Only a body that has neither field logs the users
-/// out, so that a caller's `null` or empty value never does.
+/// Reads `{"id" or "ids"}`, with an optional `"topic"`, `"topics"` or `"session"`. Only a body that has none of these
+/// logs the users out everywhere, so that a caller's `null` or empty value never does.
 pub(crate) fn revoke(body: &[u8]) -> Result<RevokeRequest, InvalidField> {
     let text = text(body)?;
-    let [id, ids, topic, topics] = fields(&text, "", ["id", "ids", "topic", "topics"])?;
+    let [id, ids, topic, topics, session] = fields(&text, "", ["id", "ids", "topic", "topics", "session"])?;
+    if session.is_given() {
+        if let Some(other) = [&ids, &topic, &topics].into_iter().find(|field| field.is_given()) {
+            return Err(other.invalid("expected only id beside session".into()));
+        }
+        return Ok(RevokeRequest { ids: vec![id.id()?], topics: None, session: Some(session.id()?) });
+    }
     #[allow(clippy::redundant_closure_for_method_calls, reason = "the method's path would fix the field's lifetime")]
     let ids = distinct(id.or_list(&ids, |id| id.id())?);
     if !topic.is_given() && !topics.is_given() {
-        return Ok(RevokeRequest { ids, topics: None });
+        return Ok(RevokeRequest { ids, topics: None, session: None });
     }
     let names = distinct(topic_or_topics(topic, &topics, |topic| topic.name(check_single_topic))?);
-    let request = RevokeRequest { ids, topics: Some(names) };
+    let request = RevokeRequest { ids, topics: Some(names), session: None };
     let pairs = request.count();
     if pairs > MAX_MESSAGES {
         return Err(topics.too_large(format!("expected at most {MAX_MESSAGES} pairs of id and topic, found {pairs}")));

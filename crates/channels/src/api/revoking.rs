@@ -1,28 +1,32 @@
-//! Revokes the tokens of users, everywhere or in some topics, and removes their clients.
+//! Revokes the tokens of users, everywhere, in one session or in some topics, and removes their clients.
 
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use serde_json::json;
 use tokio::sync::Mutex;
-use wingbeat_phoenix::events;
 
 use super::failure::ApiFailure;
 use super::request::{self, InvalidField, RevokeRequest};
 use super::{CONFIRM_TIMEOUT, confirm_appended, confirm_removal};
-use crate::access::{Removal, Revocation, RevocationKey};
+use crate::access::{LateRemoval, Revocation, RevocationKey, SessionId};
 use crate::cluster::BatchMessage;
 use crate::handle::EndpointHandle;
-use crate::history::{self, Priority, RevocationBroadcast};
+use crate::history::{self, Priority, RevocationBroadcast, RevocationSource};
 use crate::pubsub::BatchAttempt;
 use crate::state_file::{NotStored, POLL_INTERVAL};
 
-/// The response of a server that may not write its state file. It is no error, because a retry would not help.
-const NOT_STORED: &str = concat!(
-    r#"{"stored":false,"message":"the revocation is in effect, but was not stored, so a restart would undo it: "#,
-    r#"the server cannot write its state file"}"#
-);
+/// A session's revocation also covers its tokens of this much later. A session in a signed cookie lasts until the
+/// response to the logout reaches the browser, so another tab can still fetch a token.
+const SESSION_ENDS_WITHIN: Duration = Duration::from_secs(60);
 
-/// The error returned by [`EndpointHandle::revoke`]. The revocation may have taken effect despite the error.
+const NOT_STORED: &str = "the revocation is in effect, but was not stored, so a restart would undo it";
+const NOT_WRITABLE: &str = "the server cannot write its state file";
+
+/// The error returned by [`EndpointHandle::revoke`] and [`EndpointHandle::revoke_session`].
+///
+/// The revocation may have taken effect despite the error.
 #[derive(thiserror::Error)]
 #[error("{0}")]
 pub struct RevokeError(String);
@@ -30,7 +34,8 @@ pub struct RevokeError(String);
 wingbeat_base::debug_as_sentence!(RevokeError);
 
 impl EndpointHandle {
-    /// Revokes all tokens issued so far to the user `id`, and closes that user's connections on all nodes.
+    /// Logs the user `id` out everywhere: revokes all tokens issued to that user so far, and closes their connections on
+    /// all nodes.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -38,87 +43,131 @@ impl EndpointHandle {
     /// # async fn example() -> Result<(), RevokeError> {
     /// let endpoint = Endpoint::new(Config::new()).with_revocations(Duration::from_secs(24 * 60 * 60));
     /// let handle = endpoint.handle();
-    /// // On logout, after the endpoint has started:
+    /// // After a password change, once the endpoint has started:
     /// handle.revoke("users:7").await?;
     /// # Ok(())
     /// # }
     /// ```
     ///
-    /// This method does the same as the HTTP API's `/revoke` route. To reject the revoked tokens, your `connect`
-    /// callback must call [`check_revocation`](Self::check_revocation).
+    /// This method does the same as the HTTP API's `/revoke` route. For an ordinary logout, use
+    /// [`revoke_session`](Self::revoke_session). To reject the revoked tokens, your `connect` callback must call
+    /// `ConnectInfo::login` or [`check_revocation`](Self::check_revocation).
     ///
     /// The method waits until the broker or the state file has stored the revocation. It then waits up to one more
     /// second, so that any token you sign afterward is valid.
     ///
     /// # Errors
-    /// Returns an error if `id` is invalid, or if the endpoint hasn't been started
-    /// [with revocations enabled](crate::Endpoint::with_revocations). All other errors, such as an unavailable broker,
-    /// are temporary, so you should retry.
+    /// Returns an error if `id` is invalid, if the endpoint hasn't been started
+    /// [with revocations enabled](crate::Endpoint::with_revocations), or if the server isn't allowed to write its state
+    /// file. All other errors, such as an unavailable broker, are temporary, so you should retry.
     pub async fn revoke(&self, id: &str) -> Result<(), RevokeError> {
-        if self.pubsub().histories().is_none_or(|histories| histories.feed().revocations_last_for().is_none()) {
+        Box::pin(self.revoke_by(json!({ "id": id }))).await
+    }
+
+    /// Logs the user `id` out of one session, and closes that session's connections on all nodes. The user's other
+    /// sessions stay connected.
+    ///
+    /// This revokes the session's tokens, including those that are issued up to a minute after the call, so each login
+    /// needs a new random `session`. It also revokes the user's earlier tokens that have no session.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`revoke`](Self::revoke). Also returns an error, and revokes nothing, while a node
+    /// is running that can't enforce the revocation.
+    pub async fn revoke_session(&self, id: &str, session: &str) -> Result<(), RevokeError> {
+        Box::pin(self.revoke_by(json!({ "id": id, "session": session }))).await
+    }
+
+    /// `body` is that of an API call, so that the API's parser checks the names.
+    async fn revoke_by(&self, body: serde_json::Value) -> Result<(), RevokeError> {
+        if !self.pubsub().has_started() || !self.pubsub().access().has_revocations() {
             return Err(RevokeError("expected an endpoint that has started after with_revocations".into()));
         }
-        // The API's parser checks the id.
-        let request = request::revoke(serde_json::json!({ "id": id }).to_string().as_bytes());
-        let revoked = async { revoke(self, &request?).await };
-        Box::pin(revoked).await.map(drop).map_err(|failure| RevokeError(failure.message))
+        let revoked = async { carry_out(self, &request::revoke(body.to_string().as_bytes())?).await };
+        match revoked.await {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(RevokeError(format!("{NOT_STORED}: {NOT_WRITABLE}"))),
+            Err(failure) => Err(RevokeError(failure.message)),
+        }
     }
 }
 
-/// Returns only when the broker or the state file has the revocations, and late enough that a token which the
-/// caller signs afterwards is valid. All revocations of a call share one entry of the shared log, and one wait.
+/// Answers an API call. A state file that the server may not write causes no error status, because a retry would not
+/// help.
 pub(super) async fn revoke(handle: &EndpointHandle, request: &RevokeRequest) -> Result<Bytes, ApiFailure> {
-    let keys = keys_of(request);
-    if request.topics.is_some() {
-        check_enforcement(handle).await?;
-    } else if !keys.iter().all(RevocationKey::is_storable) {
+    if carry_out(handle, request).await? {
+        return Ok("{}".into());
+    }
+    Ok(format!(r#"{{"stored":false,"message":"{NOT_STORED}: {NOT_WRITABLE}"}}"#).into())
+}
+
+/// Returns only when the broker or the state file has the revocations, and late enough that a token which the
+/// caller signs afterward is valid. Returns `false` if the server may not write its state file.
+async fn carry_out(handle: &EndpointHandle, request: &RevokeRequest) -> Result<bool, ApiFailure> {
+    check_enforcement(handle, request).await?;
+    let called_at = history::now().wall;
+    let revocations = revocations_of(request, called_at);
+    let keys = || revocations.iter().map(|(key, _)| key);
+    if !keys().all(RevocationKey::is_storable) {
         return Err(InvalidField::new("body", "an id is reserved by the protocol").into());
     }
-    let feed = handle.pubsub().histories().expect("the endpoint has the history of revocations").feed();
-    let now = history::now();
-    let space = feed.check_revocation_space(&keys, now);
+    let access = handle.pubsub().access();
+    let space = access.revocations().expect("the endpoint has revocations").reserve(keys(), called_at);
     space.map_err(|error| ApiFailure::unavailable(error.to_string()))?;
-    let revocation = Revocation::at(now.wall);
-    let to_message =
-        |RevocationBroadcast { topic, event, payload }| BatchMessage { topic, event: event.into(), payload };
-    let mut broadcasts = revocation.to_broadcasts(&keys);
-    if handle.pubsub().cluster().is_none() {
-        // These logouts are for the readers of the shared log. A single node needs only the removals below.
-        broadcasts.retain(|broadcast| broadcast.event != events::DISCONNECT);
-    }
-    let messages = broadcasts.into_iter().map(to_message).collect();
-    if let Some(confirmed) = handle.pubsub().begin_batch(messages, BatchAttempt::default(), Priority::Revocation)? {
-        confirm_appended(confirmed).await?;
-    }
-    if let Some(state_file) = handle.state_file() {
-        state_file.store_revocations(&keys, revocation);
-    }
-    // A single node must not wait here: a caller that disconnects would leave the revoked users connected.
+
     if handle.pubsub().cluster().is_some() {
-        wait_for_own_turn().await;
+        add_to_log(handle, &revocations).await?;
+    } else {
+        // A single node must not wait here: a caller that disconnects would leave the revoked users connected.
+        add_to_node(handle, &revocations);
     }
 
     // A node removes the clients when it reads the shared log, but it may be behind. So also send a removal outside
     // that log: no later broadcast overtakes this one, and a node that misses it fetches it from the other nodes.
     let mut removed = Ok(());
-    for key in &keys {
-        feed.handle_confirmed_revocation(key, revocation, history::now());
-        let result = handle.pubsub().remove_revoked(&Removal { id: key.user.clone(), topic: key.topic.clone() });
+    for key in keys() {
         // Keep the first error, but still remove the other users.
-        removed = removed.and(result);
+        removed = removed.and(handle.pubsub().remove_revoked(&key.to_removal()));
     }
     removed?;
+
     let stored = confirm_stored(handle).await;
-    tokio::time::sleep(revocation.time_until_next_second(history::now().wall)).await;
-    let body = confirm_removal(handle, &request.ids, request.topics.as_deref().unwrap_or_default()).await?;
+    tokio::time::sleep(Revocation::at(called_at).time_until_next_second(history::now().wall)).await;
+    confirm_removal(handle, &request.ids, request.topics.as_deref().unwrap_or_default()).await?;
     match stored {
-        Ok(()) => Ok(body),
-        Err(NotStored::NotWritable) => Ok(NOT_STORED.into()),
-        Err(NotStored::Failed) => Err(ApiFailure::unavailable(
-            "the revocation is in effect, but was not stored, so a restart would undo it: the disk of the state \
-             file is full, slow or failing; try again"
-                .into(),
-        )),
+        Ok(()) => Ok(true),
+        Err(NotStored::NotWritable) => Ok(false),
+        Err(NotStored::Failed) => Err(ApiFailure::unavailable(format!(
+            "{NOT_STORED}: the disk of the state file is full, slow or failing; try again"
+        ))),
+    }
+}
+
+/// All revocations of a call share one entry of the shared log.
+async fn add_to_log(handle: &EndpointHandle, revocations: &[(RevocationKey, Revocation)]) -> Result<(), ApiFailure> {
+    let to_message =
+        |RevocationBroadcast { topic, event, payload }| BatchMessage { topic, event: event.into(), payload };
+    let messages = revocations.iter().flat_map(|(key, revocation)| revocation.to_broadcasts(key)).map(to_message);
+    let pubsub = handle.pubsub();
+    if let Some(confirmed) = pubsub.begin_batch(messages.collect(), BatchAttempt::default(), Priority::Revocation)? {
+        confirm_appended(confirmed).await?;
+    }
+    wait_for_own_turn().await;
+    let feed = pubsub.histories().expect("a node with revocations reads the shared log").feed();
+    for (key, revocation) in revocations {
+        feed.add_revocation(key, *revocation, RevocationSource::Confirmation, history::now());
+    }
+    Ok(())
+}
+
+fn add_to_node(handle: &EndpointHandle, revocations: &[(RevocationKey, Revocation)]) {
+    let now = history::now().wall;
+    if let Some(mut known) = handle.pubsub().access().revocations() {
+        for (key, revocation) in revocations {
+            known.add(key, *revocation, LateRemoval::Never, now);
+        }
+    }
+    if let Some(state_file) = handle.state_file() {
+        state_file.store_revocations(revocations);
     }
 }
 
@@ -130,25 +179,46 @@ async fn confirm_stored(handle: &EndpointHandle) -> Result<(), NotStored> {
     Ok(())
 }
 
-/// Checks that all nodes would keep a user out of a topic.
-async fn check_enforcement(handle: &EndpointHandle) -> Result<(), ApiFailure> {
+/// Checks that all nodes would keep a user out of a topic or a session.
+async fn check_enforcement(handle: &EndpointHandle, request: &RevokeRequest) -> Result<(), ApiFailure> {
     let pubsub = handle.pubsub();
-    if !pubsub.enforces_topic_revocations() {
+    let has_topics = request.topics.is_some();
+    if has_topics && !pubsub.enforces_topic_revocations() {
         let why = "only the standalone server revokes tokens for one topic; refuse the user in join, and use kick";
         return Err(InvalidField::new("topic", why).into());
     }
     let Some(cluster) = pubsub.cluster() else { return Ok(()) };
-    let unable = cluster.other_nodes(|node| !node.enforces_topic_revocations).await;
+    let (unable, why) = if has_topics {
+        let why = "cannot revoke tokens for one topic, because it has --revoke-for off or is no standalone server; \
+                   replace it, or revoke without a topic";
+        (cluster.other_nodes(|node| !node.enforces_topic_revocations).await, why)
+    } else if request.session.is_some() {
+        let why = "cannot revoke one session, because it has no revocations or runs an earlier release; replace it, \
+                   or revoke without a session";
+        (cluster.other_nodes(|node| !node.enforces_session_revocations).await, why)
+    } else {
+        return Ok(());
+    };
     let Some(node) = unable.ok_or_else(ApiFailure::unknown_nodes)?.pop() else { return Ok(()) };
-    Err(ApiFailure::unavailable(format!(
-        "nothing was revoked: the node {node:?} cannot revoke tokens for one topic, because it has \
-         --revoke-for off or is no standalone server; replace it, or revoke without a topic"
-    )))
+    Err(ApiFailure::unavailable(format!("nothing was revoked: the node {node:?} {why}")))
 }
 
-fn keys_of(RevokeRequest { ids, topics }: &RevokeRequest) -> Vec<RevocationKey> {
-    let Some(topics) = topics else { return ids.iter().map(|id| RevocationKey::new(id, None)).collect() };
-    ids.iter().flat_map(|id| topics.iter().map(|topic| RevocationKey::new(id, Some(topic)))).collect()
+fn revocations_of(request: &RevokeRequest, now: SystemTime) -> Vec<(RevocationKey, Revocation)> {
+    let revocation = Revocation::at(now);
+    let mut revocations = Vec::new();
+    for id in &request.ids {
+        if let Some(session) = &request.session {
+            let key = RevocationKey::of_session(id, SessionId::of(Some(session)));
+            revocations.push((key, Revocation::at(now + SESSION_ENDS_WITHIN)));
+            // A token without a session may belong to this one.
+            revocations.push((RevocationKey::of_session(id, SessionId::NONE), revocation));
+        } else if let Some(topics) = &request.topics {
+            revocations.extend(topics.iter().map(|topic| (RevocationKey::new(id, Some(topic)), revocation)));
+        } else {
+            revocations.push((RevocationKey::new(id, None), revocation));
+        }
+    }
+    revocations
 }
 
 /// Lets the worker serve its clients before each of its calls goes on. The broker confirms many calls together, and

@@ -299,6 +299,7 @@ impl<C: Channel> Context<C> {
             local: self.endpoint().pubsub().local().clone(),
             channel: self.member(),
             id: self.client.id.clone(),
+            session: self.client.session.get(),
             checked: self.client.checked.clone(),
             serializer: self.client.mounted.serializers.get(self.client.serializer).clone(),
             topic: self.topic.clone(),

@@ -12,7 +12,7 @@ use wingbeat_transport::{ConnectionHandle, SendError};
 use super::command::ChannelCommand;
 use super::lineage::Lineage;
 use super::outcome::Reply;
-use crate::access::CheckedUpTo;
+use crate::access::{CheckedUpTo, SessionId};
 use crate::delivery::{Author, MemberId, SubscriberId};
 use crate::info::Info;
 use crate::serializers::encode;
@@ -216,6 +216,7 @@ pub struct SocketRef {
     pub(super) local: Arc<LocalDelivery>,
     pub(super) channel: MemberId,
     pub(super) id: Option<Box<str>>,
+    pub(super) session: SessionId,
     pub(super) checked: CheckedUpTo,
     pub(super) serializer: Arc<dyn Serializer>,
     pub(super) topic: Topic,
@@ -247,7 +248,8 @@ impl SocketRef {
         // Drop the reply if the client was logged out or kicked. The worker drops such replies too, but only those of a
         // channel that it has ended for this reason. It may not have done so yet, or the client may have left the
         // channel before the kick.
-        if self.local.removals.find(self.id.as_deref(), Some(&self.topic), &self.checked).is_some() {
+        if self.local.access.removals.find(self.id.as_deref(), self.session, Some(&self.topic), &self.checked).is_some()
+        {
             return Ok(());
         }
         Ok(self.local.reply_late(self.channel, reply)?)

@@ -12,7 +12,7 @@ use wingbeat_phoenix::Topic;
 
 use super::forwarder::PushForwarder;
 use super::task::dismiss_current;
-use crate::access::CheckedUpTo;
+use crate::access::{CheckedUpTo, SessionId};
 use crate::delivery::MemberId;
 use crate::reason::Reason;
 use crate::socket::{Client, MountState};
@@ -23,6 +23,7 @@ use crate::telemetry::{PeerIp, client_span};
 pub(crate) struct AccessRight {
     mounted: Arc<MountState>,
     id: Option<Box<str>>,
+    session: SessionId,
     peer: PeerIp,
     topic: Topic,
     channel: MemberId,
@@ -43,12 +44,13 @@ impl AccessRight {
         // `checked` is the time after which the channel looks for logouts and kicks. Use the current time, unless a
         // logout or a kick is already pending for the client. The client's own `checked` may be long ago. If the node
         // has forgotten any logout or kick since then, it would assume that this client was logged out.
-        let now = client.mounted.removals.up_to_now();
+        let now = client.mounted.access.removals.up_to_now();
         let checked = if client.removal(Some(topic)).is_some() { client.checked.clone() } else { now };
         let channel = MemberId { connection: client.connection.id(), instance };
         Self {
             mounted: client.mounted.clone(),
             id: client.id.clone(),
+            session: client.session.get(),
             peer: client.peer,
             topic: topic.clone(),
             channel,
@@ -68,7 +70,7 @@ impl AccessRight {
         if self.expires_at.is_some_and(ExpiryTime::has_passed) {
             return Some(&Reason::Expired);
         }
-        self.mounted.removals.find_or_assume(self.id.as_deref()?, &self.topic, &self.checked)
+        self.mounted.access.removals.find_or_assume(self.id.as_deref()?, self.session, &self.topic, &self.checked)
     }
 
     /// Whether a drain or a shutdown of the server has begun.
@@ -99,7 +101,7 @@ impl AccessRight {
     /// Waits until the client is logged out, is kicked or has expired.
     async fn lost(&self) {
         loop {
-            let changed = self.mounted.removals.changed();
+            let changed = self.mounted.access.removals.changed();
             if self.loss().is_some() {
                 return;
             }

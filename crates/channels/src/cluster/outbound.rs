@@ -95,6 +95,7 @@ impl Cluster {
             secret,
             has_caught_up: false,
             enforces_topic_revocations,
+            enforces_session_revocations: self.local.access.has_revocations(),
             share_bytes: None,
             lists_connections: true,
         });

@@ -14,7 +14,7 @@ use super::frames::BroadcastFrames;
 use super::interests::Interests;
 use super::member::MemberId;
 use super::position::{Author, Position};
-use crate::access::{Removal, RemovalCause};
+use crate::access::{Removal, RemovalCause, Scope};
 use crate::serializers::{SerializerId, Serializers, encode, encode_at};
 use crate::telemetry::Telemetry;
 
@@ -136,7 +136,7 @@ impl Broadcast {
         stamp: Stamp,
     ) -> Self {
         let mut data = BroadcastData::new(context, topic, event, payload, except, Some(stamp));
-        if let Some(Removal { topic: None, .. }) = Removal::of(&data.topic, event, &data.payload) {
+        if let Some(Removal { scope: Scope::Everywhere, .. }) = Removal::of(&data.topic, event, &data.payload) {
             data.logout_in_log = Some(RemovalCause::of(&data.payload));
         }
         Self(Arc::new(data))
@@ -341,7 +341,7 @@ mod tests {
     fn a_logout_from_the_log_stays_one_without_its_position() {
         let position = Position { mark: 1, place: LogPlace::default() };
         let stamp = Stamp { position, author: None, sent_at: SystemTime::UNIX_EPOCH };
-        let revoked = Removal { id: "ada".into(), topic: None }.payload_of_revocation();
+        let revoked = Removal::logout("ada".into()).payload_of_revocation();
         for (event, payload, expected) in [
             (events::DISCONNECT, Payload::empty(), Some(RemovalCause::Request)),
             (events::DISCONNECT, revoked.clone(), Some(RemovalCause::Revocation)),

@@ -17,8 +17,8 @@ use super::intercept::Intercepted;
 use super::member::{Member, SOCKET};
 use super::registry::{DeliveryPath, Registry};
 use super::topic_members::TopicMembers;
+use crate::access::{RemovalCause, SessionId};
 use crate::delivery::ConnectionQuestion;
-use crate::delivery::RemovalCause;
 use crate::reason::Reason;
 use crate::serializers::SerializerId;
 
@@ -98,10 +98,19 @@ pub(crate) fn notify_listeners(broadcast: &Broadcast, registry: &Registry, turn:
     });
 }
 
-/// Closes the sockets with this `id`, because their user was logged out.
+/// Closes the sockets with this `id`, because their user was logged out: of one `session`, or else of all.
 #[cold]
-pub(crate) fn close_sockets(id: &Topic, cause: RemovalCause, registry: &Registry, turn: &mut Turn) {
+pub(crate) fn close_sockets(
+    id: &Topic,
+    session: Option<SessionId>,
+    cause: RemovalCause,
+    registry: &Registry,
+    turn: &mut Turn,
+) {
     for connection in sockets(id, registry) {
+        if session.is_some_and(|session| session != registry.session(connection)) {
+            continue;
+        }
         // Close the connection now: further broadcasts may be delivered before its handler gets the `Disconnect`
         // command.
         turn.close(connection, CloseCode::GOING_AWAY, "");

@@ -15,6 +15,7 @@ use super::interests::{Interest, KeptInterests};
 use super::member::{DeliveryLane, Member, MemberId};
 use super::topic_members::{MemberIndex, TopicMembers};
 use super::when_slow::SlowPolicy;
+use crate::access::SessionId;
 use crate::maps::shrink;
 
 /// The subscriptions of a channel to a topic other than its own.
@@ -82,9 +83,25 @@ pub(crate) struct Registry {
     listeners: RefCell<HashMap<Topic, HashMap<MemberId, ListeningChannel>>>,
     /// The sets of delivery rules that members use. A [`DeliveryLane`] with the number n refers to the index n - 1.
     rules: RefCell<Vec<LaneRules>>,
+    /// The connections whose token has a session.
+    sessions: RefCell<HashMap<ConnectionId, SessionId>>,
 }
 
 impl Registry {
+    pub(crate) fn session(&self, connection: ConnectionId) -> SessionId {
+        self.sessions.borrow().get(&connection).copied().unwrap_or(SessionId::NONE)
+    }
+
+    pub(crate) fn set_session(&self, connection: ConnectionId, session: SessionId) {
+        let mut sessions = self.sessions.borrow_mut();
+        if session != SessionId::NONE {
+            sessions.insert(connection, session);
+        } else if !sessions.is_empty() {
+            sessions.remove(&connection);
+            shrink(&mut sessions);
+        }
+    }
+
     /// Adds a member. `interest` is this worker's registration for the broadcasts of `topic`.
     pub(crate) fn subscribe(&self, topic: &Topic, member: Member, interest: Interest) -> MemberIndex {
         let mut topics = self.topics.borrow_mut();

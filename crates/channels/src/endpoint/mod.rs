@@ -18,7 +18,6 @@ use wingbeat_transport::listen::{ListenAddress, Listener};
 use wingbeat_transport::mount::{Accept, Request};
 use wingbeat_transport::{Server, SocketOptions};
 
-use crate::access::Revocation;
 use crate::api::{self, ApiOptions};
 use crate::cluster::{Adapter, Extension};
 use crate::config::Config;
@@ -60,6 +59,10 @@ pub struct Endpoint<A = ()> {
     sockets: SocketPaths,
     histories: Vec<(TopicPattern, History)>,
     shared_log_bytes: Option<usize>,
+    /// The shortest time for which a revocation is kept; `None` if the endpoint has no revocations.
+    revocations: Option<Duration>,
+    /// Whether the application accepts that a restart undoes its revocations.
+    may_forget_revocations: bool,
     /// The routes whose channels intercept broadcasts.
     intercepting: Vec<TopicPattern>,
     /// The rooms of the endpoint, if it has any. The crate `wingbeat-rooms` adds them as an extension.
@@ -128,6 +131,8 @@ impl Endpoint {
             sockets: Vec::new(),
             histories: Vec::new(),
             shared_log_bytes: config.shared_log_bytes,
+            revocations: None,
+            may_forget_revocations: false,
             intercepting: Vec::new(),
             extension: None,
             has_secret,
@@ -168,6 +173,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
             sockets: self.sockets,
             histories: self.histories,
             shared_log_bytes: self.shared_log_bytes,
+            revocations: self.revocations,
+            may_forget_revocations: self.may_forget_revocations,
             intercepting: self.intercepting,
             extension: self.extension,
             has_secret: self.has_secret,
@@ -390,15 +397,27 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self
     }
 
-    /// Enables [`EndpointHandle::revoke`] on an endpoint without the HTTP API. Revocations are disabled by default.
+    /// Enables [`EndpointHandle::revoke_session`] and [`EndpointHandle::revoke`] on an endpoint without the HTTP API.
+    /// Revocations are disabled by default.
+    ///
+    /// The endpoint fails to start unless it has a place to keep them: an [adapter](Self::with_adapter),
+    /// `with_state_file`, or [`with_revocations_in_memory`](Self::with_revocations_in_memory).
     ///
     /// If you use the HTTP API, call [`ApiOptions::with_revocations`] instead. See that method for how to choose
     /// `lasting`.
     #[must_use]
     pub fn with_revocations(mut self, lasting: Duration) -> Self {
-        // Put the history of revocations first, because the first matching pattern wins. Otherwise an application's
-        // history for all topics would also keep the revocations.
-        self.histories.insert(0, Revocation::history(lasting));
+        self.revocations = Some(lasting);
+        self
+    }
+
+    /// Lets an endpoint [with revocations](Self::with_revocations) start without a broker or a state file.
+    ///
+    /// A restart then undoes every logout. That's safe only if a restart also invalidates all tokens, for example
+    /// because the secret is random. An endpoint that has a broker or a state file still uses it.
+    #[must_use]
+    pub fn with_revocations_in_memory(mut self) -> Self {
+        self.may_forget_revocations = true;
         self
     }
 
@@ -414,8 +433,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// This method requires the `state-file` feature, which compiles SQLite.
     ///
     /// The server creates the file and its directory when it first has something to store. During a deploy, the old and
-    /// new servers can use the file at the same time. An endpoint with an [adapter](Self::with_adapter) ignores the
-    /// file and relies on its broker instead.
+    /// new servers can use the file at the same time. An endpoint with an [adapter](Self::with_adapter) relies on its
+    /// broker instead, and only copies the file's revocations there when it starts.
     ///
     /// The endpoint fails to start if the file is damaged. See `docs/guide/state-file.md` for how to recover.
     #[cfg(feature = "state-file")]

@@ -10,6 +10,7 @@ use wingbeat_transport::{Drain, Running};
 use super::Endpoint;
 #[cfg(feature = "testing")]
 use super::SocketPaths;
+use crate::access::Revocation;
 use crate::error::Error;
 use crate::pubsub::NoSharedLog;
 
@@ -114,6 +115,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// Starts a worker that runs only while it is polled. Also returns the path of each socket type.
     #[cfg(feature = "testing")]
     pub(crate) fn into_local(mut self) -> Result<(LocalWorker, Running, SocketPaths), Error> {
+        self.may_forget_revocations = true;
         let secret = self.prepare()?;
         let handle = self.shared.handle.clone();
         let (worker, running) =
@@ -139,6 +141,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
             }
         }
 
+        self.prepare_revocations()?;
         let pubsub = self.shared.handle.pubsub();
         let histories = std::mem::take(&mut self.histories);
         let has_histories = !histories.is_empty();
@@ -174,5 +177,23 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         } else {
             Ok(None)
         }
+    }
+
+    /// Checks that the revocations have a store, and makes the shared log carry them if there is one.
+    fn prepare_revocations(&mut self) -> Result<(), Error> {
+        let Some(lasting) = self.revocations else { return Ok(()) };
+        let pubsub = self.shared.handle.pubsub();
+        let has_state_file = cfg_select! {
+            feature = "state-file" => self.state_file.is_some(),
+            _ => false,
+        };
+        if pubsub.cluster().is_some() {
+            // The first matching pattern wins, so an application's history for all topics must come later.
+            self.histories.insert(0, Revocation::history(lasting));
+        } else if !has_state_file && !self.may_forget_revocations {
+            return Err(Error::RevocationsWithoutStore);
+        }
+        pubsub.access().keep_revocations(lasting);
+        Ok(())
     }
 }

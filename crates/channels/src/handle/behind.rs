@@ -26,7 +26,7 @@ impl EndpointHandle {
     pub(super) fn close_clients_when_behind(&self, workers: &Workers) {
         for worker in workers.ids() {
             let clients = WorkerClients { workers: workers.clone(), worker, lists: self.listing().lists() };
-            let closing = clients.close_after_each(self.pubsub().local().removals.watch_misses());
+            let closing = clients.close_after_each(self.pubsub().access().removals.watch_misses());
             post::task(workers, worker, closing);
         }
     }

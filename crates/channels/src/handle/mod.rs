@@ -180,14 +180,14 @@ impl EndpointHandle {
         self.services.online.get()
     }
 
-    /// Loads the state file, unless the endpoint has a broker or nothing to store. Call this after the histories are set.
+    /// Loads the state file, unless the endpoint has nothing to store. Call this after the histories are set.
     #[cfg(feature = "state-file")]
     pub(crate) fn open_state_file(&self, path: &std::path::Path) -> Result<(), String> {
         let pubsub = self.pubsub();
-        let has_revocations =
-            pubsub.histories().is_some_and(|histories| histories.feed().patterns().keep_revocations());
         let is_reporting = self.online().is_some();
-        if pubsub.cluster().is_none() && (has_revocations || is_reporting) {
+        if pubsub.cluster().is_some() {
+            StateFile::bring_along(path, pubsub)?;
+        } else if pubsub.access().has_revocations() || is_reporting {
             let state_file = StateFile::open(path, pubsub, is_reporting)?;
             self.services.state_file.get_or_init(|| Arc::new(state_file));
         }

@@ -16,7 +16,7 @@
 //! message is lost, duplicated or out of order, and the server needs no buffer for the client.
 //!
 //! Only a cluster needs the folder [`shared_log`], in which a [`LogNode`] appends, reads and trims the log. The log
-//! also carries the [`revocations`] of tokens. A history derives the state of a streamed [`answer`] from its messages.
+//! also carries [revocations](shared_log::copies). A history derives the state of a streamed [`answer`] from its messages.
 //!
 //! These parts make all decisions, including when to retry and when to give up. They do no IO, and get the time as an
 //! argument, so that a simulation can run them with thousands of random schedules. `worker/deliveries.rs` connects them
@@ -26,7 +26,6 @@ mod answer;
 mod authors;
 mod clock;
 mod feed;
-mod kept;
 mod marks;
 mod memory;
 mod moment;
@@ -37,7 +36,6 @@ mod queue;
 mod replay;
 mod replayed;
 mod request;
-mod revocations;
 mod shared_log;
 #[cfg(test)]
 mod simulation;
@@ -52,15 +50,14 @@ pub(crate) use clock::now;
 pub(crate) use feed::{Feed, FeedSource, KeptBroadcast};
 pub(crate) use moment::Moment;
 pub use options::History;
-pub(crate) use options::HistoryKind;
 pub(crate) use owed_gaps::ListedMember;
 pub(crate) use progress::{Excluded, MemberSink, WorkerProgress};
 pub(crate) use queue::{Serial, WaitingItems};
 pub(crate) use replay::{HistoryAnswer, Replay, ReplayClient};
 pub(crate) use request::{HistoryRequest, RecoveryState, gap, not_kept};
-pub(crate) use revocations::{RevocationBroadcast, TokenVerdict};
 pub use shared_log::broker::{LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry};
 pub(crate) use shared_log::checkpoints::LogShare;
+pub(crate) use shared_log::copies::{RevocationBroadcast, RevocationSource};
 pub(crate) use shared_log::entry::LogMessage;
 #[cfg(feature = "__fuzzing")]
 pub(crate) use shared_log::fuzzed_node::read_control_messages;

@@ -20,16 +20,6 @@ pub struct History {
     pub(crate) max_bytes: usize,
     pub(super) has_default_size: bool,
     pub(super) without_events: &'static [&'static str],
-    pub(crate) kind: HistoryKind,
-}
-
-/// Says which kind of [content](super::kept::Kept) a history has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum HistoryKind {
-    Messages,
-    /// The [revocations](super::revocations). A logout follows each new one in the shared log. No history keeps these
-    /// logouts, and no node may miss one.
-    Revocations,
 }
 
 impl History {
@@ -43,7 +33,6 @@ impl History {
             max_bytes: 64 << 20,
             has_default_size: true,
             without_events: &[],
-            kind: HistoryKind::Messages,
         }
     }
 

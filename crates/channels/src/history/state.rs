@@ -13,18 +13,18 @@ use wingbeat_phoenix::hooks::TopicPattern;
 use wingbeat_phoenix::{Topic, events};
 
 use super::answer::AnswerReport;
-use super::kept::Kept;
 use super::marks::{Marks, PositionCheck};
 use super::memory::{Eviction, HistoryMemory, KeptRecord, Losses};
 use super::moment::Moment;
-use super::options::{History, HistoryKind};
+use super::options::History;
 use super::replayed::ReplayCache;
 use super::request::{HistoryRequest, Recovery};
-use super::revocations::{Revocation, RevocationSource, Revocations};
 use super::shared_log::checkpoints::{CheckpointKeeper, KeptContent, LogShare, ReadContext};
 use super::shared_log::control::ControlMessage;
+use super::shared_log::copies::{RevocationCopies, RevocationSource};
 use super::shared_log::runs::MarkRuns;
 use super::summary::{HistorySummary, KeptMessages};
+use crate::access::Revocation;
 use crate::delivery::{Broadcast, BroadcastContext, LogPlace, Position};
 
 /// The most missed messages that a replay fetches in one step, and the size in bytes after which it fetches no more.
@@ -67,9 +67,9 @@ impl Patterns {
         self.histories.iter().map(|(_, history)| history.max_age).max().unwrap_or_default()
     }
 
-    /// Whether the node keeps revocations.
+    /// Whether the node keeps revocations in the shared log. Their history comes first, so that no other matches them.
     pub(crate) fn keep_revocations(&self) -> bool {
-        self.histories.iter().any(|(_, history)| history.kind == HistoryKind::Revocations)
+        self.summaries.first().is_some_and(|history| Revocation::is_history(&history.pattern))
     }
 
     /// The pattern of a history, as text.
@@ -92,7 +92,7 @@ impl Patterns {
 
     /// As [`find_keeping`](Self::find_keeping), but `None` for a revocation, which no client gets.
     pub(super) fn find_keeping_for_clients(&self, topic: &str, event: &str) -> Option<HistoryId> {
-        self.find_keeping(topic, event).filter(|id| self.histories[id.0].1.kind == HistoryKind::Messages)
+        self.find_keeping(topic, event).filter(|id| !Revocation::is_history(self.text(*id)))
     }
 }
 
@@ -100,8 +100,10 @@ impl Patterns {
 #[derive(Debug)]
 pub(crate) struct LogState {
     pub(super) marks: Marks,
-    /// The content of each history, by [`HistoryId`].
-    kept: Box<[Kept]>,
+    /// The messages of each history, by [`HistoryId`]. The history of revocations has none.
+    kept: Box<[Option<HistoryMemory>]>,
+    /// Set if the node keeps revocations in the shared log.
+    pub(super) copies: Option<RevocationCopies>,
     /// The place in the log of the newest message, or of the newest entry if that entry has no messages.
     last: LogPlace,
     pub(super) replayed: ReplayCache,
@@ -118,9 +120,13 @@ impl LogState {
         epoch: Instant,
     ) -> Self {
         let last = LogPlace::end_of(marks.last());
+        let to_memory = |(summary, (_, history)): (&HistorySummary, &(TopicPattern, History))| {
+            (!Revocation::is_history(&summary.pattern)).then(|| HistoryMemory::new(*history, last, epoch))
+        };
         Self {
             marks,
-            kept: patterns.histories.iter().map(|(_, history)| Kept::new(*history, last, epoch)).collect(),
+            kept: patterns.summaries.iter().zip(&patterns.histories).map(to_memory).collect(),
+            copies: None,
             last,
             replayed: ReplayCache::new(context),
             checkpoints: CheckpointKeeper::new(&patterns.summaries, last.offset, share, epoch),
@@ -150,35 +156,25 @@ impl LogState {
     ) -> Option<Eviction> {
         self.last = place;
         let HistoryId(index) = history?;
-        match &mut self.kept[index] {
-            Kept::Messages(memory) => memory.add(broadcast, age, now.instant),
-            Kept::Revocations(revocations) => {
-                let sent_at = broadcast.stamp().map_or(now.wall, |stamp| stamp.sent_at);
-                if let Some((key, revocation)) = Revocation::read(broadcast.topic(), broadcast.payload(), sent_at) {
-                    revocations.merge(&key, revocation, RevocationSource::Message(place.offset), now);
-                }
-                None
-            }
+        if let Some(memory) = &mut self.kept[index] {
+            return memory.add(broadcast, age, now.instant);
         }
-    }
-
-    /// The revocations, if the node keeps them.
-    pub(super) fn revocations(&mut self) -> Option<&mut Revocations> {
-        self.kept.iter_mut().find_map(Kept::revocations)
+        let sent_at = broadcast.stamp().map_or(now.wall, |stamp| stamp.sent_at);
+        let (key, revocation) = Revocation::read(broadcast.topic(), broadcast.payload(), sent_at)?;
+        self.copies.as_mut()?.merge(&key, revocation, RevocationSource::Message(place.offset), now);
+        None
     }
 
     fn memories(&mut self) -> impl Iterator<Item = &mut HistoryMemory> {
-        self.kept.iter_mut().filter_map(Kept::messages)
+        self.kept.iter_mut().flatten()
     }
 
     /// Takes over the revocations and the broker's capacity from the state of the log that the node has read before.
     pub(super) fn inherit(&mut self, former: Self) {
         self.checkpoints.share = former.checkpoints.share;
-        for (kept, former) in self.kept.iter_mut().zip(former.kept) {
-            if let Kept::Revocations(mut revocations) = former {
-                revocations.handle_restart();
-                *kept = Kept::Revocations(revocations);
-            }
+        self.copies = former.copies;
+        if let Some(copies) = &mut self.copies {
+            copies.handle_restart();
         }
     }
 
@@ -192,7 +188,7 @@ impl LogState {
     /// Call this when the node has read the old entries of the log.
     pub(super) fn end_old_entries(&mut self) {
         for (index, kept) in self.kept.iter_mut().enumerate() {
-            let Kept::Messages(memory) = kept else { continue };
+            let Some(memory) = kept else { continue };
             memory.is_reading_old = false;
             if memory.lacks_start_of_answer() {
                 self.checkpoints.handle_long_answer(index);
@@ -203,12 +199,8 @@ impl LogState {
     /// Schedules new copies of the revocations that need them. Returns whether other entries must wait for these; see
     /// [`CheckpointKeeper::renew`].
     pub(super) fn renew_revocations(&mut self, nodes: usize, batch_bytes: usize, now: Instant) -> bool {
-        for (index, kept) in self.kept.iter_mut().enumerate() {
-            if let Kept::Revocations(revocations) = kept {
-                return self.checkpoints.renew(index, revocations, nodes as u64, batch_bytes as u64, now);
-            }
-        }
-        false
+        let Some(copies) = &mut self.copies else { return false };
+        self.checkpoints.renew(copies, nodes as u64, batch_bytes as u64, now)
     }
 
     /// Call this instead of [`add`](Self::add) for a message between nodes. `control` is `None` if this release
@@ -220,14 +212,14 @@ impl LogState {
         reading: ReadContext,
     ) {
         self.last = reading.place;
-        let Self { marks, kept, checkpoints, .. } = self;
+        let Self { marks, kept, copies, checkpoints, .. } = self;
         let Some(control) = control else { return };
         // The log of a single node has no `MarkRuns`, but it has no control messages either.
         let Some(runs) = marks.runs() else { return };
         match control {
             ControlMessage::Histories(holdings) => checkpoints.handle_histories(&holdings, reading),
             ControlMessage::Bid { id, seen, of } => checkpoints.handle_bid(id, seen, of, kept, reading),
-            ControlMessage::Part(part) => checkpoints.handle_part(&part, kept, runs, reading),
+            ControlMessage::Part(part) => checkpoints.handle_part(&part, kept, copies.as_mut(), runs, reading),
             ControlMessage::Strays { broadcasts, patterns: affected, .. } => {
                 self.add_strays(&broadcasts, &affected, patterns, reading.place);
             }
@@ -244,7 +236,7 @@ impl LogState {
         place: LogPlace,
     ) {
         for (kept, history) in self.kept.iter_mut().zip(patterns.summaries()) {
-            let Kept::Messages(memory) = kept else { continue };
+            let Some(memory) = kept else { continue };
             if affected.iter().any(|pattern| history.overlaps(pattern)) {
                 memory.bypassed.raise_floor(place);
             }
@@ -257,35 +249,37 @@ impl LogState {
 
     /// The next part of this node's checkpoint, see [`CheckpointKeeper::poll_part`].
     pub(super) fn poll_part(&mut self, max_bytes: usize, now: Option<Instant>) -> Option<ControlMessage> {
-        self.checkpoints.poll_part(&self.kept, self.marks.runs()?, max_bytes, now)
+        self.checkpoints.poll_part(&self.kept, self.copies.as_ref(), self.marks.runs()?, max_bytes, now)
     }
 
     /// Drops what has expired, and describes the rest of each history.
     pub(super) fn contents(&mut self, now: Moment) -> Vec<KeptContent> {
         let no_runs = MarkRuns::default();
         let runs = self.marks.runs().map_or(&no_runs, |runs| runs);
-        let describe = |(index, kept): (usize, &mut Kept)| match kept {
-            Kept::Messages(memory) => {
+        if let Some(copies) = &mut self.copies {
+            copies.fit(self.checkpoints.revocation_space(), now);
+        }
+        let copies = self.copies.as_ref();
+        let describe = |(index, kept): (usize, &mut Option<HistoryMemory>)| match kept {
+            Some(memory) => {
                 memory.expire(now.instant);
                 KeptContent {
-                    kind: HistoryKind::Messages,
+                    is_of_revocations: false,
                     bytes: memory.bytes() as u64 + self.checkpoints.overhead_bytes(index, runs),
                     expired_bytes: memory.expired_bytes() as u64,
                     oldest: memory.oldest_offset(),
                     has_answers: memory.has_answers(),
                 }
             }
-            Kept::Revocations(revocations) => {
-                revocations.expire(now);
-                KeptContent {
-                    kind: HistoryKind::Revocations,
-                    // Their checkpoint has no `MarkRuns`, because no client has a position in them.
-                    bytes: revocations.bytes() as u64 + self.checkpoints.overhead_bytes(index, &no_runs),
-                    expired_bytes: 0,
-                    oldest: revocations.oldest_offset(),
-                    has_answers: false,
-                }
-            }
+            None => KeptContent {
+                is_of_revocations: true,
+                // Their checkpoint has no `MarkRuns`, because no client has a position in them.
+                bytes: copies.map_or(0, RevocationCopies::bytes) as u64
+                    + self.checkpoints.overhead_bytes(index, &no_runs),
+                expired_bytes: 0,
+                oldest: copies.and_then(RevocationCopies::oldest_offset),
+                has_answers: false,
+            },
         };
         self.kept.iter_mut().enumerate().map(describe).collect()
     }
@@ -294,8 +288,8 @@ impl LogState {
     /// Returns how many it has dropped.
     pub(super) fn shorten(&mut self) -> u64 {
         let segment = self.checkpoints.small_segment().unwrap_or(usize::MAX);
-        let revocation_bytes = self.revocations().map_or(0, |revocations| revocations.bytes());
-        let max_bytes = segment - revocation_bytes.min(self.checkpoints.max_revocation_bytes());
+        let revocation_bytes = self.copies.as_ref().map_or(0, RevocationCopies::bytes);
+        let max_bytes = segment - revocation_bytes.min(self.checkpoints.revocation_space().all_bytes);
         let count = self.kept.len();
         for memory in self.memories() {
             memory.limit_losses(max_bytes / count);
@@ -324,7 +318,8 @@ impl LogState {
 
     /// The approximate size of all kept messages and revocations, in bytes.
     pub(crate) fn bytes(&self) -> usize {
-        self.kept.iter().map(Kept::bytes).sum()
+        let message_bytes: usize = self.kept.iter().flatten().map(HistoryMemory::bytes).sum();
+        message_bytes + self.copies.as_ref().map_or(0, RevocationCopies::bytes)
     }
 
     /// Whether `delivered`, the position of a worker's newest message, belongs to this log. If not, the node has
@@ -346,7 +341,7 @@ impl LogState {
         now: Instant,
     ) -> Option<Recovery> {
         let is_known = self.knows(delivered);
-        let memory = self.kept[index].messages()?;
+        let memory = self.kept[index].as_mut()?;
         memory.expire(now);
         is_known.then(|| request.answer(memory, &self.marks, topic, delivered, hears))
     }
@@ -367,7 +362,7 @@ impl LogState {
         if !self.knows(delivered) {
             return None;
         }
-        let records = self.kept[index].messages()?.between(topic, after, delivered.place)?;
+        let records = self.kept[index].as_mut()?.between(topic, after, delivered.place)?;
 
         let mut bytes = 0;
         // The message that crosses the limit is still taken, so a step is never empty because of one large message.
@@ -382,7 +377,7 @@ impl LogState {
 
     /// All kept messages of `topic`, oldest first.
     pub(crate) fn recent(&mut self, HistoryId(index): HistoryId, topic: &Topic, now: Instant) -> Vec<Broadcast> {
-        let Some(memory) = self.kept[index].messages() else { return Vec::new() };
+        let Some(memory) = self.kept[index].as_mut() else { return Vec::new() };
         memory.expire(now);
         memory.all(topic, self.last).map(|record| self.replayed.broadcast(topic, record)).collect()
     }
@@ -394,7 +389,7 @@ impl LogState {
         topic: &str,
         now: Instant,
     ) -> Option<AnswerReport> {
-        let memory = self.kept[index].messages()?;
+        let memory = self.kept[index].as_mut()?;
         memory.expire(now);
         memory.answer_report(topic, now)
     }
@@ -408,7 +403,7 @@ impl LogState {
         now: Instant,
     ) -> KeptMessages {
         let summary = &patterns.summaries[index];
-        let Some(memory) = self.kept[index].messages() else { return summary.describe(&mut std::iter::empty()) };
+        let Some(memory) = self.kept[index].as_mut() else { return summary.describe(&mut std::iter::empty()) };
         memory.expire(now);
         summary.describe(&mut memory.all(topic, self.last))
     }

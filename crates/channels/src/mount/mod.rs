@@ -107,7 +107,7 @@ impl MountState {
             unmatched_log: LogThrottle::per_second(),
             limits,
             options,
-            removals: endpoint.pubsub().local().removals.clone(),
+            access: endpoint.pubsub().access().clone(),
             endpoint,
             state,
             telemetry,

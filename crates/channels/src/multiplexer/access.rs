@@ -9,10 +9,11 @@ use wingbeat_phoenix::{Message, Outgoing, Ref, Topic, events};
 use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
-use crate::access::{RemovalCause, StaleLogin};
+use crate::access::{RemovalCause, SessionId, StaleLogin};
 use crate::channel::AccessRight;
 use crate::reason::Reason;
 use crate::socket::LoginTime;
+use crate::worker::Deliveries;
 
 impl OpenSocket<'_> {
     /// Why the client may no longer use its socket, or its channel in `topic`: an expiry, a logout or a kick. `None`
@@ -33,10 +34,27 @@ impl OpenSocket<'_> {
     /// until the socket is open, because only from then on does a later `disconnect` reach the socket's worker.
     pub(super) fn check_login(&mut self, LoginTime(at): LoginTime, cx: &mut transport::Context<'_>) {
         let Some(id) = self.client.id.as_deref() else { return };
-        match self.client.mounted.removals.check_login(id, at, &self.client.checked) {
+        let session = self.client.session.get();
+        Deliveries::of(cx.turn()).set_session(self.client.connection.id(), session);
+        match self.client.mounted.access.removals.check_login(id, session, at) {
             Ok(()) => {}
             Err(StaleLogin::LoggedOut) => self.handle_logout(RemovalCause::Request, cx),
             Err(StaleLogin::Unknown) => self.handle_fallen_behind(cx),
+        }
+    }
+
+    /// Makes the connection belong to the session of the token that it has renewed with at `login_time`.
+    #[allow(dead_code)]
+    pub(super) fn change_session(
+        &mut self,
+        session: Option<&str>,
+        login_time: LoginTime,
+        cx: &mut transport::Context<'_>,
+    ) {
+        let session = SessionId::of(session);
+        if session != self.client.session.get() {
+            self.client.session.set(session);
+            self.check_login(login_time, cx);
         }
     }
 

@@ -10,7 +10,7 @@ use wingbeat_websocket::CloseCode;
 use super::mailbox::Mailbox;
 use super::open_socket::OpenSocket;
 use super::slots::SlotStage;
-use crate::access::RemovalCause;
+use crate::access::{RemovalCause, SessionId};
 use crate::channel::QueuedWork;
 use crate::delivery::{MemberId, SOCKET};
 use crate::reason::Reason;
@@ -116,6 +116,7 @@ impl OpenSocket<'_> {
             && let Some(id) = id
         {
             deliveries.remove_member(&id, MemberId { connection, instance: SOCKET }, member_index);
+            deliveries.set_session(connection, SessionId::NONE);
         }
 
         // The permits keep the ended connection counted in the limits on connections while its queued pushes run.

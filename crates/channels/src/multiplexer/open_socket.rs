@@ -19,7 +19,7 @@ use super::late_kicks::LateKicks;
 use super::listing::unix_seconds;
 use super::open_questions::OpenQuestions;
 use super::slots::TopicSlots;
-use crate::access::RemovalCause;
+use crate::access::{CurrentSession, RemovalCause};
 use crate::delivery::{DeliveryLane, Member, MemberId, MemberIndex, SOCKET};
 use crate::limits::{Buckets, CountedConnection};
 use crate::online::OnlineSocket;
@@ -131,7 +131,8 @@ impl SocketState {
             transport,
             catches_up,
             logged_out: false.into(),
-            checked: mounted.removals.up_to_now(),
+            session: CurrentSession::new(None),
+            checked: mounted.access.removals.up_to_now(),
             heartbeat_ms: 0.into(),
             connected_at: unix_seconds(SystemTime::now()),
             connection,

@@ -14,10 +14,10 @@ use wingbeat_transport::SendError;
 use wingbeat_transport::hooks::{Newcomer, ServerMemory};
 use wingbeat_transport::workers::Workers;
 
-use crate::access::{Missed, Removal};
+use crate::access::{Missed, Removal, Revocation};
 use crate::cluster::{Cluster, Destination, SharedLogDriver, background};
 use crate::delivery::{Broadcast, SubscriberId};
-use crate::history::{Feed, FeedSource, History, HistoryKind, KeptBroadcast, LogLimits, LogShare, Patterns, now};
+use crate::history::{Feed, FeedSource, History, KeptBroadcast, LogLimits, LogShare, Patterns, now};
 use crate::times::MAX_OUTAGE;
 use crate::worker::{LocalDelivery, post};
 
@@ -53,7 +53,7 @@ impl Histories {
         local: Arc<LocalDelivery>,
     ) -> Result<Self, NoSharedLog> {
         fit_into_memory(&mut histories, &local.context.memory, cluster.is_some());
-        let unkept = Unkept::of(&histories, cluster);
+        let unkept = Unkept::of(local.access.has_revocations(), cluster);
 
         let source = match cluster {
             Some(_) => FeedSource::Shared(LogShare::new(log_bytes, unkept.log_limits())),
@@ -61,7 +61,10 @@ impl Histories {
             // therefore invalid.
             None => FeedSource::Own { mark: u32::from_be_bytes(random_bytes()) },
         };
-        let feed = Feed::new(Patterns::new(histories), source, local.context.clone(), now().instant);
+        let mut feed = Feed::new(Patterns::new(histories), source, local.context.clone(), now().instant);
+        if cluster.is_some() {
+            feed = feed.with_access(&local.access);
+        }
         let unkept_since = match unkept {
             Unkept::Nothing => None,
             Unkept::Logouts | Unkept::BrokerMessages => Some(now().wall),
@@ -164,12 +167,12 @@ enum Unkept {
 }
 
 impl Unkept {
-    fn of(histories: &[(TopicPattern, History)], cluster: Option<&Cluster>) -> Self {
+    fn of(has_revocations: bool, cluster: Option<&Cluster>) -> Self {
         // A node without a cluster has no shared log.
         let Some(cluster) = cluster else { return Self::Nothing };
         if cluster.adapter().has_messages_in_log() {
             Self::BrokerMessages
-        } else if histories.iter().any(|(_, history)| history.kind == HistoryKind::Revocations) {
+        } else if has_revocations {
             Self::Logouts
         } else {
             Self::Nothing
@@ -213,7 +216,7 @@ fn fit_into_memory(histories: &mut [(TopicPattern, History)], memory: &ServerMem
     }
     let sizes = histories
         .iter()
-        .filter(|(_, history)| history.kind == HistoryKind::Messages)
+        .filter(|(pattern, _)| !Revocation::is_history(&pattern.to_string()))
         .map(|(_, history)| history.max_bytes);
     // This is a quarter of a stated limit. Without a limit, it follows the memory of the machine.
     let max_bytes = memory.max_client_bytes(Newcomer::Connection) / 2;
@@ -224,7 +227,7 @@ fn fit_into_memory(histories: &mut [(TopicPattern, History)], memory: &ServerMem
 impl Destination for Arc<Histories> {
     fn deliver_to_tasks(&self, broadcast: &Broadcast) {
         if broadcast.logout_in_log().is_some() {
-            self.local.removals.note_removal(&Removal { id: broadcast.topic().clone(), topic: None });
+            self.local.access.removals.note_removal(&Removal::logout(broadcast.topic().clone()));
         }
         self.local.subscribers.enqueue(broadcast);
     }
@@ -235,7 +238,7 @@ impl Destination for Arc<Histories> {
     }
 
     fn handle_fallen_behind(&self) {
-        self.local.removals.note_missed(self.missed_if_behind);
+        self.local.access.removals.note_missed(self.missed_if_behind);
     }
 
     fn remove(&self, removal: Removal) {

@@ -37,6 +37,7 @@ pub use self::error::BroadcastError;
 pub(crate) use self::histories::{Histories, NoSharedLog};
 use self::relay::RelayShares;
 pub(crate) use self::sending::sendable;
+use crate::access::Access;
 pub use crate::cluster::{
     Adapter, AdapterError, BoxFuture, Claim, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, EnvelopeError, Hub, HubNode,
     Inbound, InboundError, Leases, LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry, SharedLog, TooLarge,
@@ -142,8 +143,7 @@ impl PubSub {
 
     /// Whether this node keeps revocations, and its channels check those of their topics.
     pub(crate) fn enforces_topic_revocations(&self) -> bool {
-        self.enforces_topic_revocations.load(Ordering::Relaxed)
-            && self.histories().is_some_and(|histories| histories.feed().patterns().keep_revocations())
+        self.enforces_topic_revocations.load(Ordering::Relaxed) && self.access().has_revocations()
     }
 
     /// Starts the adapter and then calls `start`. Shuts the adapter down if `start` fails. `secret` is the fingerprint
@@ -190,6 +190,10 @@ impl PubSub {
 
     pub(crate) fn local(&self) -> &Arc<LocalDelivery> {
         &self.local
+    }
+
+    pub(crate) fn access(&self) -> &Arc<Access> {
+        &self.local.access
     }
 
     /// The other nodes, if there is an adapter.

@@ -40,7 +40,7 @@ impl PubSub {
         self.driver().map(SharedLogDriver::begin_ending)
     }
 
-    pub(super) fn driver(&self) -> Option<&SharedLogDriver> {
+    pub(crate) fn driver(&self) -> Option<&SharedLogDriver> {
         self.histories()?.driver()
     }
 }

@@ -3,19 +3,19 @@
 use wingbeat_phoenix::{Payload, Topic};
 
 use super::{BroadcastError, PubSub};
-use crate::access::Removal;
+use crate::access::{Removal, Scope};
 use crate::delivery::SubscriberId;
 
 impl PubSub {
     /// Closes all sockets with this `id`, on all nodes.
     pub(crate) fn log_out(&self, id: Topic) -> Result<(), BroadcastError> {
-        let removal = Removal { id, topic: None };
+        let removal = Removal::logout(id);
         self.send_removal(&removal, removal.payload(), None)
     }
 
     /// Ends the channels of all sockets with this `id` in `topic`, on all nodes.
     pub(crate) fn kick(&self, id: &Topic, topic: &Topic) -> Result<(), BroadcastError> {
-        let removal = Removal { id: id.clone(), topic: Some(topic.clone()) };
+        let removal = Removal { id: id.clone(), scope: Scope::Topic(topic.clone()) };
         self.send_removal(&removal, removal.payload(), None)
     }
 
@@ -45,7 +45,7 @@ impl PubSub {
         // Other nodes get the removal even if a local worker failed.
         let removed = self.local.remove(removal, payload.clone(), except);
         let sent_to_nodes = cluster.publish_removal(removal, payload.borrow());
-        let sent_to_phoenix = match removal.topic {
+        let sent_to_phoenix = match removal.scope.topic() {
             None => cluster.forward(&removal.id, removal.event(), payload.borrow()),
             // Phoenix has no kicks.
             Some(_) => Ok(()),

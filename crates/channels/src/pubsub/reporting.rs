@@ -7,6 +7,8 @@ use std::time::Duration;
 use wingbeat_transport::workers::Workers;
 
 use super::PubSub;
+use crate::history::now;
+use crate::telemetry::TOKEN_CUTOFF;
 use crate::worker::post;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -42,5 +44,9 @@ impl PubSub {
 fn report(pubsub: &Weak<PubSub>) -> bool {
     let Some(pubsub) = pubsub.upgrade() else { return false };
     pubsub.telemetry().publish_with_broker(pubsub.cluster().map(|cluster| !cluster.is_broker_available()));
+    if let Some(revocations) = pubsub.access().revocations() {
+        let cutoff = revocations.cutoff(now().wall).unwrap_or_default();
+        metrics::gauge!(TOKEN_CUTOFF).set(cutoff.time().as_secs_f64());
+    }
     true
 }

@@ -18,7 +18,7 @@ use wingbeat_transport::{ConnectionHandle, SocketOptions};
 use super::options::MountOptions;
 use super::routes::RouteTable;
 use super::{Socket, Transport};
-use crate::access::{CheckedUpTo, Removals};
+use crate::access::{Access, CheckedUpTo, CurrentSession};
 use crate::handle::{EndpointHandle, EndpointState};
 use crate::limits::MountLimits;
 use crate::reason::Reason;
@@ -45,6 +45,7 @@ impl<S: Socket> TypedClient<S> {
             id: self.id.clone(),
             logged_out: self.logged_out.load(Ordering::Relaxed).into(),
             checked: self.checked.clone(),
+            session: CurrentSession::new(None),
             heartbeat_ms: self.heartbeat_ms.load(Ordering::Relaxed).into(),
             connection: self.connection.clone(),
             mounted: self.mounted.clone(),
@@ -107,6 +108,7 @@ pub(crate) struct Client {
     pub(crate) catches_up: bool,
     /// The application has disconnected the client by its id, or the socket has expired.
     pub(crate) logged_out: AtomicBool,
+    pub(crate) session: CurrentSession,
     /// The time up to which all logouts and kicks have been applied to this client.
     pub(crate) checked: CheckedUpTo,
     /// When the client last sent a heartbeat, or when it connected if it has sent none, as a value of
@@ -156,7 +158,7 @@ impl Client {
     /// connection.
     #[inline]
     pub(crate) fn removal(&self, topic: Option<&str>) -> Option<&'static Reason> {
-        self.mounted.removals.find(self.id.as_deref(), topic, &self.checked)
+        self.mounted.access.removals.find(self.id.as_deref(), self.session.get(), topic, &self.checked)
     }
 
     pub(crate) fn note_heartbeat(&self) {
@@ -201,7 +203,7 @@ pub(crate) struct MountState {
     pub(crate) telemetry: Arc<Telemetry>,
     /// The node's recent logouts and kicks. Every message is checked against them, so they have a field for fast
     /// access.
-    pub(crate) removals: Arc<Removals>,
+    pub(crate) access: Arc<Access>,
     pub(crate) connect_durations: Histogram,
     pub(crate) serializers: Arc<Serializers>,
     /// The serializer for each protocol version; the first match wins.

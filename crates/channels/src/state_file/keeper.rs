@@ -3,15 +3,15 @@
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use wingbeat_base::{error_throttled, random_u64, warn_throttled};
 
 use super::database::{Changes, Database, DatabaseError};
 use super::server_lock::ServerLock;
 use super::{Exchange, NotStored, POLL_INTERVAL, StateFile, StoredUser, Unwritten};
-use crate::access::{Removal, Revocation, RevocationKey};
-use crate::history::now;
+use crate::access::{Access, LateRemoval, Revocation, RevocationKey};
+use crate::history::{RevocationSource, now};
 use crate::presence::PresenceKey;
 use crate::pubsub::PubSub;
 
@@ -26,8 +26,9 @@ struct StateKeeper {
     path: PathBuf,
     exchange: Arc<Exchange>,
     pubsub: Weak<PubSub>,
-    /// How long a revocation lasts; `None` if the server keeps none.
-    lasting: Option<Duration>,
+    access: Arc<Access>,
+    /// The cutoff of revocations that this server has last written.
+    cutoff: Option<Revocation>,
     /// Whether the server reports who is online.
     is_reporting: bool,
     /// Identifies this run of the server.
@@ -60,7 +61,8 @@ impl StateFile {
             path: std::path::absolute(path).map_err(|error| explain(error.into()))?,
             exchange: Arc::default(),
             pubsub: Arc::downgrade(pubsub),
-            lasting: pubsub.histories().and_then(|histories| histories.feed().revocations_last_for()),
+            access: pubsub.access().clone(),
+            cutoff: None,
             is_reporting,
             server: random_u64().cast_signed(),
             database: None,
@@ -79,6 +81,23 @@ impl StateFile {
         let thread = std::thread::Builder::new().name("wingbeat-state".into()).spawn(|| keeper.run());
         thread.map_err(|error| explain(error.into()))?;
         Ok(Self(exchange))
+    }
+
+    /// Copies the revocations of the file, if it exists, into the shared log of a node that now has a broker. The node
+    /// writes only those that the log lacks, so the file can stay.
+    pub(crate) fn bring_along(path: &Path, pubsub: &PubSub) -> Result<(), String> {
+        let Some(histories) = pubsub.histories() else { return Ok(()) };
+        if !pubsub.access().has_revocations() || !path.exists() {
+            return Ok(());
+        }
+        let explain = |error: DatabaseError| format!("{}: {error}", path.display());
+        let Some(mut database) = Database::open(path).map_err(explain)? else { return Ok(()) };
+        let revocations = database.read_revocations().map_err(explain)?;
+        for (key, revocation) in &revocations {
+            histories.feed().add_revocation(key, *revocation, RevocationSource::StateFile, now());
+        }
+        tracing::info!(path = %path.display(), count = revocations.len(), "took over the revocations of the state file");
+        Ok(())
     }
 }
 
@@ -195,11 +214,16 @@ impl StateKeeper {
             _ => Database::create(&self.path)?,
         };
         let writes_all = is_missing || self.failed_write.is_some();
-        if writes_all
-            && let Some(pubsub) = self.pubsub.upgrade()
-            && let Some(histories) = pubsub.histories()
-        {
-            revocations.extend(histories.feed().all_revocations());
+        let mut cutoff = None;
+        let mut summaries = Vec::new();
+        if let Some(known) = self.access.revocations() {
+            cutoff = known.cutoff(now().wall);
+            if writes_all || cutoff != self.cutoff {
+                summaries = known.summaries();
+            }
+            if writes_all {
+                revocations.extend(known.to_list());
+            }
         }
         if !self.users.is_empty() {
             self.hold_lock()?;
@@ -209,14 +233,15 @@ impl StateKeeper {
         } else {
             changed_users.iter().map(|id| (id, self.users.get(id))).collect()
         };
-        let oldest_in_force = self.lasting.map(|lasting| Revocation::oldest_in_force(lasting, SystemTime::now()));
         database.write(&Changes {
             revocations,
-            oldest_in_force,
+            summaries,
+            cutoff,
             server: self.server,
             users,
             has_all_users: writes_all,
         })?;
+        self.cutoff = cutoff;
         self.database = Some(database);
         if is_missing {
             tracing::info!(path = %self.path.display(), "created the state file");
@@ -234,7 +259,7 @@ impl StateKeeper {
             },
         };
         let has_changed = database.has_changed()?;
-        if has_changed && self.lasting.is_some() {
+        if has_changed && self.access.has_revocations() {
             self.enforce(&database.read_revocations()?);
         }
         self.database = Some(database);
@@ -254,11 +279,17 @@ impl StateKeeper {
     /// Adds revocations from the file to those of this server, and removes the clients that they cover.
     fn enforce(&self, revocations: &[(RevocationKey, Revocation)]) {
         let Some(pubsub) = self.pubsub.upgrade() else { return };
-        let Some(histories) = pubsub.histories() else { return };
         for part in revocations.chunks(REVOCATIONS_PER_LOCK) {
-            for key in histories.feed().add_stored_revocations(part, now()) {
+            let Some(mut known) = self.access.revocations() else { return };
+            let now = now().wall;
+            for (key, revocation) in part {
+                known.add(key, *revocation, LateRemoval::IfAccepted, now);
+            }
+            let removals = known.take_removals();
+            drop(known);
+            for removal in removals {
                 // After an error, either the worker has ended, or the server closes all sockets with an id.
-                let _ = pubsub.remove_revoked(&Removal { id: key.user, topic: key.topic });
+                let _ = pubsub.remove_revoked(&removal);
             }
         }
     }

@@ -83,11 +83,11 @@ pub(crate) enum NotStored {
 }
 
 impl StateFile {
-    pub(crate) fn store_revocations(&self, keys: &[RevocationKey], revocation: Revocation) {
+    pub(crate) fn store_revocations(&self, revocations: &[(RevocationKey, Revocation)]) {
         let mut unwritten = self.0.unwritten.lock();
-        for key in keys {
-            let stored = unwritten.revocations.entry(key.clone()).or_insert(revocation);
-            *stored = revocation.max(*stored);
+        for (key, revocation) in revocations {
+            let stored = unwritten.revocations.entry(key.clone()).or_default();
+            *stored = (*revocation).max(*stored);
         }
     }
 

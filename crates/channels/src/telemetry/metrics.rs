@@ -39,6 +39,8 @@ const COUNTERS: &[(&str, &str)] = &[
     (API_CALLS, "Calls of the HTTP API, by the status of the response"),
 ];
 
+pub(crate) const TOKEN_CUTOFF: &str = "wingbeat_token_cutoff_timestamp_seconds";
+
 pub(super) fn describe() {
     for (name, meaning) in COUNTERS {
         describe_counter!(*name, Unit::Count, *meaning);
@@ -48,6 +50,7 @@ pub(super) fn describe() {
     describe_gauge!("wingbeat_channels_nodes", Unit::Count, "Nodes that this node knows, including itself");
     describe_gauge!(BROKER_UNAVAILABLE, Unit::Count, "1 while the broker is away or refuses histories or leases");
     describe_gauge!(SHARED_LOG_BEHIND, Unit::Count, "1 while this node reads the shared log more than 5 s late");
+    describe_gauge!(TOKEN_CUTOFF, Unit::Seconds, "Tokens issued before this Unix time count as expired");
     describe_histogram!(BROKER_DELAY, Unit::Seconds, "How long the broker takes to answer a request");
 }
 

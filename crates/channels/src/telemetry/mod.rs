@@ -21,6 +21,8 @@ use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock};
 
+#[cfg(feature = "metrics")]
+pub(crate) use self::metrics::TOKEN_CUTOFF;
 pub use self::metrics::note_broker_delay;
 pub(crate) use self::metrics::{count_api_call, start_api_calls};
 use durations::RecorderDetector;

@@ -20,6 +20,7 @@ use super::event::{PostedRemoval, WorkerEvent};
 use super::history_members::HistoryMembers;
 use super::post;
 use super::recipient::Joiners;
+use crate::access::{Scope, SessionId};
 use crate::delivery::{DeliveryLane, Interest, Member, MemberId, MemberIndex, Registry, SOCKET, SlowPolicy, fastlane};
 use crate::history::{Feed, Replay, WorkerProgress};
 
@@ -95,17 +96,21 @@ impl Deliveries {
         }
     }
 
-    /// Carries out a kick or a logout. Channels in the topic with the user's id also get a logout as a broadcast.
+    /// Carries out a kick or a logout. Channels in the topic with the user's id also get a logout of all sessions as a
+    /// broadcast.
     #[cold]
     fn handle_removal(&self, removal: &PostedRemoval, turn: &mut Turn) {
-        let PostedRemoval { broadcast, topic, time, cause, .. } = removal;
+        let PostedRemoval { broadcast, scope, time, cause, .. } = removal;
         let id = broadcast.topic();
-        if let Some(topic) = topic {
-            return fastlane::stop_broadcasts(id, topic, *time, *cause, &self.registry, turn);
+        match scope {
+            Scope::Topic(topic) => fastlane::stop_broadcasts(id, topic, *time, *cause, &self.registry, turn),
+            Scope::Session(session) => fastlane::close_sockets(id, Some(*session), *cause, &self.registry, turn),
+            Scope::Everywhere => {
+                fastlane::send_to_members(broadcast, &self.registry, turn);
+                fastlane::close_sockets(id, None, *cause, &self.registry, turn);
+                fastlane::notify_listeners(broadcast, &self.registry, turn);
+            }
         }
-        fastlane::send_to_members(broadcast, &self.registry, turn);
-        fastlane::close_sockets(id, *cause, &self.registry, turn);
-        fastlane::notify_listeners(broadcast, &self.registry, turn);
     }
 
     /// Sends a share of the gaps that follow a loss, and leaves the rest to later turns.
@@ -134,6 +139,12 @@ impl Deliveries {
     /// `topic`.
     pub(crate) fn add_member(&self, topic: &Topic, member: Member, interest: Interest) -> MemberIndex {
         self.registry.subscribe(topic, member, interest)
+    }
+
+    /// Records the session of a connection, so that the logout of that session finds it. [`SessionId::NONE`] removes
+    /// the record.
+    pub(crate) fn set_session(&self, connection: ConnectionId, session: SessionId) {
+        self.registry.set_session(connection, session);
     }
 
     /// Whether `topic` is a room that has made a snapshot for the joining channel `member`.

@@ -9,7 +9,7 @@ use wingbeat_transport::EncodedMessage;
 use wingbeat_transport::hooks::QueueCharge;
 
 use super::recipient::{Recipient, RecipientEnding};
-use crate::access::RemovalCause;
+use crate::access::{RemovalCause, Scope};
 use crate::delivery::{Broadcast, MemberId, WorkerSet};
 use crate::history::{Feed, Serial};
 
@@ -75,8 +75,7 @@ impl WorkerEvent {
 /// A removal on its way to the workers.
 pub(super) struct PostedRemoval {
     pub(super) broadcast: Broadcast,
-    /// The topic that the client is kicked from; `None` for a logout.
-    pub(super) topic: Option<Topic>,
+    pub(super) scope: Scope,
     pub(super) cause: RemovalCause,
     /// When the node has learnt of the removal; see [`Removals::note_removal`](crate::access::Removals::note_removal).
     pub(super) time: u64,

@@ -25,7 +25,7 @@ impl MemberSink for HistoryMembers<'_> {
         let registry = self.registry;
         let congested = registry.visit(broadcast.topic(), |members| self.send_in_order(members, broadcast, excluded));
         if let Some(cause) = broadcast.logout_in_log() {
-            fastlane::close_sockets(broadcast.topic(), cause, registry, self.turn);
+            fastlane::close_sockets(broadcast.topic(), None, cause, registry, self.turn);
         }
         fastlane::notify_listeners(broadcast, registry, self.turn);
         congested.unwrap_or_default()

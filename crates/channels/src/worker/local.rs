@@ -15,7 +15,7 @@ use wingbeat_transport::{EncodedMessage, SendError};
 
 use super::event::{PostedRemoval, WorkerEvent};
 use super::post::{self, Poster};
-use crate::access::{Missed, Removal, RemovalCause, Removals};
+use crate::access::{Access, Missed, Removal, RemovalCause};
 use crate::delivery::{Broadcast, BroadcastContext, MemberId, SubscriberId, Subscribers, WorkerSet};
 use crate::history::Feed;
 
@@ -28,7 +28,7 @@ pub(crate) struct LocalDelivery {
     poster: OnceLock<Poster>,
     pub(crate) subscribers: Arc<Subscribers>,
     pub(crate) context: Arc<BroadcastContext>,
-    pub(crate) removals: Arc<Removals>,
+    pub(crate) access: Arc<Access>,
     /// The removals that wait in the inboxes of workers. They have their own account, so that a full inbox takes them.
     removal_bytes: Arc<QueueAccount>,
 }
@@ -36,9 +36,9 @@ pub(crate) struct LocalDelivery {
 impl LocalDelivery {
     pub(crate) fn new(context: BroadcastContext) -> Self {
         let context = Arc::new(context);
-        let removals = Arc::new(Removals::new());
+        let access = Arc::new(Access::new());
         let removal_bytes = Arc::new(context.memory.queue());
-        Self { poster: OnceLock::new(), subscribers: Arc::default(), context, removals, removal_bytes }
+        Self { poster: OnceLock::new(), subscribers: Arc::default(), context, access, removal_bytes }
     }
 
     /// Sets the workers, and gives each of them a queue in `feed`. Returns `false` if they were set before.
@@ -142,15 +142,15 @@ impl LocalDelivery {
     /// is already in force when a task acts on it.
     #[cold]
     pub(crate) fn enforce_removal(&self, removal: &Removal, broadcast: &Broadcast) -> Result<(), SendError> {
-        let time = self.removals.note_removal(removal);
+        let time = self.access.removals.note_removal(removal);
         let Some(bytes) = self.removal_bytes.try_charge(broadcast.len() + REMOVAL_OVERHEAD_BYTES) else {
             warn_throttled!("too many logouts and kicks wait for a worker: all users of this node must log in again");
-            self.removals.note_missed(Missed::Removals);
+            self.access.removals.note_missed(Missed::Removals);
             return Err(SendError::Busy);
         };
         let posted = Arc::new(PostedRemoval {
             broadcast: broadcast.clone(),
-            topic: removal.topic.clone(),
+            scope: removal.scope.clone(),
             cause: RemovalCause::of(broadcast.payload()),
             time,
             _bytes: bytes,

@@ -68,8 +68,8 @@ pub struct Options {
     /// Serve /api only on this address, without TLS
     #[arg(long, value_name = "ADDR", env = "WINGBEAT_API_LISTEN")]
     api_listen: Option<String>,
-    /// How long to keep each revocation in full; older tokens may then count as expired, so use the lifetime of your
-    /// tokens; off disables /api/revoke [default: 1d]
+    /// Keep each revocation for at least this long; use the lifetime of your tokens; off disables /api/revoke, and
+    /// allows tokens without iat [default: 1d]
     #[arg(long, value_name = "TIME", env = "WINGBEAT_REVOKE_FOR")]
     revoke_for: Option<String>,
     /// Without a broker, keep revocations and online users in this file across restarts; off keeps none [default: a
@@ -137,9 +137,10 @@ impl CheckedOptions {
         if let Some((webhook, offline_after)) = self.webhook {
             endpoint = endpoint.with_online(offline_after, webhook);
         }
-        if let Some(path) = state_file {
-            endpoint = endpoint.with_state_file(path);
-        }
+        endpoint = match state_file {
+            Some(path) => endpoint.with_state_file(path),
+            None => endpoint.with_revocations_in_memory(),
+        };
         Ok(endpoint.with_state(()))
     }
 }
@@ -200,11 +201,12 @@ impl Options {
     }
 
     fn check(&self, api_keys: &[&str]) -> Result<CheckedOptions, Box<dyn Error>> {
-        if self.api_listen.is_some() && api_keys.iter().all(|key| key.trim().is_empty()) {
+        let has_api_key = api_keys.iter().any(|key| !key.trim().is_empty());
+        if self.api_listen.is_some() && !has_api_key {
             return Err(named("api-listen")("expected a key in WINGBEAT_API_KEY beside it, found none".into()).into());
         }
         let mut rules = Vec::new();
-        let gate = self.gate(&mut rules)?;
+        let gate = self.gate(has_api_key, &mut rules)?;
         let keys = if self.has_users() { Some(self.keys.check(&self.proxy, &mut rules)?) } else { None };
 
         let mut api = ApiOptions::new().with_online_list().with_topic_info().with_user_info().with_answers();
@@ -232,7 +234,7 @@ impl Options {
             || self.keys != VerifierOptions::default()
     }
 
-    fn gate(&self, rules: &mut Vec<String>) -> Result<AccessRules, String> {
+    fn gate(&self, has_api_key: bool, rules: &mut Vec<String>) -> Result<AccessRules, String> {
         let revoke_for = self.revoke_for()?;
         let allowed = each(&self.allow, values::allowed).map_err(named("allow"))?;
         let public = each(&self.public, values::shared).map_err(named("public"))?;
@@ -243,7 +245,7 @@ impl Options {
         rules.push(format!("open to everybody: {}", listed(&self.public, "no topic")?));
         rules.push(format!("open to each token: {}", listed(&self.allow, "no topic")?));
         rules.push(format!("revocations: {}", revoke_for.map_or_else(|| "off".into(), format_duration)));
-        Ok(AccessRules { verifier: None, names, revoke_for, public, allowed, max_push_bytes })
+        Ok(AccessRules { verifier: None, names, revoke_for, has_api_key, public, allowed, max_push_bytes })
     }
 
     /// Parses `--revoke-for`. Returns `None` if it is `off`, or if the server accepts no tokens.

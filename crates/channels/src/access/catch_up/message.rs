@@ -63,4 +63,7 @@ pub(crate) struct RemovalRecord {
     pub(crate) id: String,
     /// The topic that the client is kicked from; `None` for a logout.
     pub(crate) topic: Option<String>,
+    /// Set if only one session is logged out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) session: Option<String>,
 }

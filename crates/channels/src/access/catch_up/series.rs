@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use wingbeat_phoenix::Topic;
 
 use super::message::{AgedNumber, RemovalRecord};
-use crate::access::Removal;
+use crate::access::{Removal, Scope, SessionId};
 
 /// The memory of a removal besides its text, roughly.
 const OVERHEAD_BYTES: usize = 128;
@@ -35,12 +35,17 @@ impl DatedNumber {
 }
 
 impl RemovalRecord {
-    pub(crate) fn new(at: AgedNumber, Removal { id, topic }: &Removal) -> Self {
-        Self { at, id: id.to_string(), topic: topic.as_ref().map(Topic::to_string) }
+    pub(crate) fn new(at: AgedNumber, Removal { id, scope }: &Removal) -> Self {
+        let session = if let Scope::Session(session) = scope { Some(session.to_text()) } else { None };
+        Self { at, id: id.to_string(), topic: scope.topic().map(Topic::to_string), session }
     }
 
     pub(super) fn into_removal(self) -> Removal {
-        Removal { id: self.id.into(), topic: self.topic.map(Topic::from) }
+        let scope = match self.topic {
+            Some(topic) => Scope::Topic(topic.into()),
+            None => self.session.as_deref().and_then(SessionId::from_text).map_or(Scope::Everywhere, Scope::Session),
+        };
+        Removal { id: self.id.into(), scope }
     }
 }
 
@@ -137,6 +142,6 @@ impl RemovalSeries {
     }
 }
 
-fn bytes_of(Removal { id, topic }: &Removal) -> usize {
-    OVERHEAD_BYTES + id.len() + topic.as_ref().map_or(0, |topic| topic.len())
+fn bytes_of(Removal { id, scope }: &Removal) -> usize {
+    OVERHEAD_BYTES + id.len() + scope.topic().map_or(0, |topic| topic.len())
 }

@@ -125,7 +125,7 @@ impl CatchUp {
         let result = change(&mut journal, now);
         if let Some(cause) = journal.take_miss(now) {
             warn_throttled!(%cause, "this node may have missed logouts or kicks: all its users must log in again");
-            self.local.removals.note_missed(Missed::Removals);
+            self.local.access.removals.note_missed(Missed::Removals);
         }
         result
     }
@@ -147,7 +147,7 @@ impl Cluster {
         let was_connected = adapter.is_connected();
         let envelope = self.labelled_envelope(label, removal, payload)?;
         // Route a kick like the broadcasts of its topic, so that no later broadcast overtakes the kick.
-        let route = match &removal.topic {
+        let route = match removal.scope.topic() {
             Some(topic) if !self.nodes().need_all(&removal.id, removal.event()) => Some(topic),
             _ => None,
         };

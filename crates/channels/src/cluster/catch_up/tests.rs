@@ -84,7 +84,7 @@ impl JournalNetwork {
     }
 
     fn log_out(&mut self, from: NodeRunId, id: &str) {
-        let (label, removal) = (self.nodes[&from].journal.next_label(), Removal { id: id.into(), topic: None });
+        let (label, removal) = (self.nodes[&from].journal.next_label(), Removal::logout(id.into()));
         for to in self.runs() {
             if (to == from || self.reaches(from, to)) && self.at(to, |node, now| node.journal.add(label, &removal, now))
             {
@@ -302,7 +302,7 @@ fn the_journal_keeps_its_share_beside_full_queues_and_takes_no_more() {
     let other = memory.queue();
     other.add(memory.quarter_bytes());
     let mut journal = Journal::new(0, &memory);
-    let large = Removal { id: "x".repeat(1 << 16).into(), topic: None };
+    let large = Removal::logout("x".repeat(1 << 16).into());
     (0..200).for_each(|_| assert!(journal.add(journal.next_label(), &large, 0)));
     drop(other);
     assert_eq!((memory.queued_bytes().div_ceil(1 << 20), journal.take_miss(0)), (4, None));
@@ -312,7 +312,7 @@ fn the_journal_keeps_its_share_beside_full_queues_and_takes_no_more() {
 fn a_full_journal_lets_nobody_through() {
     let mut network = JournalNetwork::of(2);
     network.cut(0);
-    let large = Removal { id: "x".repeat(1 << 16).into(), topic: None };
+    let large = Removal::logout("x".repeat(1 << 16).into());
     network.at(1, |JournalNode { journal, .. }, now| {
         (0..ServerMemory::default().history_bytes() >> 16)
             .for_each(|_| assert!(journal.add(journal.next_label(), &large, now)));
@@ -368,7 +368,7 @@ fn no_number_in_a_message_makes_the_journal_panic() {
                 _ => CatchUpMessage::Answer {
                     run,
                     forgotten: other,
-                    records: vec![RemovalRecord { at, id: "a".into(), topic: None }],
+                    records: vec![RemovalRecord { at, id: "a".into(), topic: None, session: None }],
                 },
             };
             assert!(journal.handle_message("other", message, now).len() <= 1);

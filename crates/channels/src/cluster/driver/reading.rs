@@ -4,7 +4,6 @@ use tokio::time::sleep_until;
 use wingbeat_base::{LogThrottle, random_u64};
 
 use super::{Destination, SharedLogDriver, WARN_EVERY};
-use crate::access::Removal;
 use crate::cluster::LogEntry;
 use crate::cluster::adapter::AdapterError;
 use crate::cluster::outage::SharedLogCall;
@@ -58,8 +57,8 @@ impl SharedLogDriver {
         drop(node);
 
         // The workers are woken after this, so a removed member gets no message from behind its revocation.
-        for key in outcome.removals {
-            destination.remove(Removal { id: key.user, topic: key.topic });
+        for removal in outcome.removals {
+            destination.remove(removal);
         }
         destination.wake_workers();
         self.publish(readiness);

@@ -20,6 +20,9 @@ pub(crate) struct Profile {
     pub(crate) has_caught_up: bool,
     /// Whether the node keeps a user out of a topic for which the user's tokens are revoked.
     pub(crate) enforces_topic_revocations: bool,
+    /// Whether the node rejects the tokens of a revoked session.
+    #[serde(default)]
+    pub(crate) enforces_session_revocations: bool,
     /// The size of the shared log that the node relies on, once it has chosen one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) share_bytes: Option<usize>,

@@ -5,15 +5,13 @@
 //! workers could deliver in different orders.
 //!
 //! The other files add methods to the feed. `reading` adds the entries of the shared log, `strays` records the
-//! broadcasts that it lacks, `sizing` keeps the log within its size, `evictions` reports full histories, and `revoking`
-//! checks tokens.
+//! broadcasts that it lacks, `sizing` keeps the log within its size, and `evictions` reports full histories.
 //!
 //! A *position* names a message in the log. Its *mark* is the random identifier of the message's entry. The log's
 //! *share* is the number of bytes that it may take in the broker.
 
 mod evictions;
 mod reading;
-mod revoking;
 mod sizing;
 mod strays;
 
@@ -36,11 +34,13 @@ use super::moment::Moment;
 use super::queue::{FeedItem, FeedQueues, Serial, WaitingItems};
 use super::replayed::ReplayCache;
 use super::shared_log::checkpoints::LogShare;
+use super::shared_log::copies::RevocationCopies;
 use super::shared_log::entry::LogMessage;
 use super::shared_log::strays::StrayReports;
 use super::shared_log::unkept::UnkeptFilter;
 use super::state::{HistoryId, LogState, Patterns};
 use super::summary::KeptMessages;
+use crate::access::Access;
 use crate::delivery::{Broadcast, BroadcastContext, Position, Stamp, SubscriberId, WorkerSet};
 
 /// Keeps the recent messages of all histories on this node, and queues each new message for the workers; see the
@@ -117,6 +117,15 @@ impl Feed {
             has_shortened: false.into(),
             max_entry_bytes: usize::MAX.into(),
         }
+    }
+
+    /// Makes the feed pass the revocations of the shared log to `access`, if the node keeps them.
+    pub(crate) fn with_access(mut self, access: &Arc<Access>) -> Self {
+        if access.has_revocations() {
+            debug_assert!(self.patterns.keep_revocations());
+            self.state.get_mut().copies = Some(RevocationCopies::new(access.clone()));
+        }
+        self
     }
 
     /// Makes the feed deliver the messages that [no history keeps](super::shared_log::unkept) and that were sent after
@@ -202,10 +211,6 @@ impl Feed {
         let broadcast = Broadcast::stamped(self.context.clone(), topic.clone(), event, payload, except, stamp);
         if let Some(eviction) = state.add(Some(history), &broadcast, Duration::ZERO, position.place, now) {
             self.report_eviction(history, eviction, now);
-        }
-        // Discard the logouts and kicks that a revocation asks for. On a single node, the API sends them itself next.
-        if let Some(revocations) = state.revocations() {
-            revocations.take_removals();
         }
         self.note_bytes(&state);
         publish(&broadcast);

@@ -9,12 +9,14 @@ use std::time::{Duration, SystemTime};
 use wingbeat_phoenix::Topic;
 
 use super::Feed;
+use crate::access::{Removal, Revocation, RevocationKey};
 use crate::delivery::{Broadcast, LogPlace, Position, Stamp};
 use crate::envelope::{Envelope, EnvelopeError};
 use crate::history::moment::Moment;
 use crate::history::queue::FeedItem;
 use crate::history::shared_log::checkpoints::ReadContext;
 use crate::history::shared_log::control::ControlMessage;
+use crate::history::shared_log::copies::RevocationSource;
 use crate::history::shared_log::entry::{EntryContent, EntryError, LogMessage};
 use crate::history::state::LogState;
 
@@ -65,6 +67,24 @@ impl Feed {
             unkept.lock().handle_restart();
         }
         self.queue_for_workers(&FeedItem::Pause);
+    }
+
+    /// Adds a revocation that the node has not read from the log. From now on, it holds even if the broker loses it.
+    pub(crate) fn add_revocation(
+        &self,
+        key: &RevocationKey,
+        revocation: Revocation,
+        source: RevocationSource,
+        now: Moment,
+    ) {
+        if let Some(copies) = &mut self.state().copies {
+            copies.merge(key, revocation, source, now);
+        }
+    }
+
+    /// The logouts and kicks that the node must make for the revocations that it has read.
+    pub(in crate::history) fn take_removals(&self) -> Vec<Removal> {
+        self.state().copies.as_ref().map(|copies| copies.revocations().take_removals()).unwrap_or_default()
     }
 
     /// Call this when the node has read all old entries of the log. Tells the workers to deliver new messages from
@@ -153,9 +173,9 @@ impl Feed {
             self.queue_if_live(&item, timing);
         } else if let Some(broadcast) = self.add_message(state, message, &envelope, position, reading, timing) {
             if broadcast.logout_in_log().is_some()
-                && let Some(revocations) = state.revocations()
+                && let Some(copies) = &state.copies
             {
-                revocations.handle_logout(broadcast.topic());
+                copies.revocations().handle_logout(broadcast.topic());
             }
             publish(&broadcast);
             self.queue_for_workers(&FeedItem::Message(broadcast));

@@ -22,7 +22,7 @@ impl Feed {
         let mut limits = state.checkpoints.limits(&contents, min_bytes, now.instant);
         // A broker also drops old entries while no node runs that could write a revocation back. So once there are
         // revocations, the nodes trim old entries themselves.
-        if state.revocations().is_some_and(|revocations| revocations.is_in_use()) {
+        if state.copies.as_ref().is_some_and(|copies| copies.revocations().is_in_use()) {
             limits.max_age = limits.max_age.max(AGE_WITH_REVOCATIONS);
         }
         limits

@@ -10,7 +10,7 @@ use super::broker::{LogBounds, LogCapacity, LogEntry};
 use super::control::ControlMessage;
 use super::entry::EntryContent;
 use super::node::{AppendAnswer, ClusterView, LogNode, ReadAnswer, UpkeepAnswer};
-use crate::access::Revocation;
+use crate::access::{Access, Revocation};
 use crate::history::{Feed, FeedSource, History, HistorySummary, LogShare, Patterns, now};
 
 /// Gives these payloads, as messages between nodes in the shared log, to a node that has revocations and the
@@ -22,7 +22,9 @@ pub(crate) fn read_control_messages(payloads: &[&[u8]]) -> usize {
     let patterns =
         Patterns::new(vec![Revocation::history(Duration::MAX), (pattern, History::new().with_max_age(Duration::MAX))]);
     let feed = Feed::new(patterns, FeedSource::Shared(LogShare::without_minimum()), Arc::default(), now().instant);
-    let feed = Arc::new(feed);
+    let access = Arc::new(Access::new());
+    access.keep_revocations(Duration::MAX);
+    let feed = Arc::new(feed.with_access(&access));
     let mut node = LogNode::<()>::new(feed.clone(), Duration::ZERO, 0, now().instant);
     node.handle_read(&ReadAnswer::Bounds(LogBounds { first: 101, last: 101 }), &NoOtherNodes, now(), |_| {});
     node.handle_upkeep(UpkeepAnswer::Capacity(LogCapacity::default()), now());

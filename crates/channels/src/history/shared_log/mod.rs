@@ -14,11 +14,12 @@
 //!
 //! [`entry`] and [`control`] have the stored formats, and [`broker`] the types that adapters use. All that the node
 //! reads goes into its [`Feed`](super::Feed), outside this folder. The feed knows where the log has each
-//! [revocation](super::revocations), so the node can write back those that the log has lost.
+//! [revocation](copies), so the node can write back those that the log has lost.
 
 pub(super) mod broker;
 pub(super) mod checkpoints;
 pub(super) mod control;
+pub(super) mod copies;
 mod cursor;
 pub(super) mod entry;
 #[cfg(feature = "__fuzzing")]

@@ -44,7 +44,13 @@ fn late_node(broker: &HistoryBroker, world: &HistoryWorld) -> HistoryNode {
 }
 
 fn enforces(node: &HistoryNode, (id, revocation): &(Topic, Revocation)) -> bool {
-    node.feed.revocations().unwrap().after(None).any(|(other, known)| other.user == *id && known >= *revocation)
+    node.feed
+        .state()
+        .copies
+        .as_ref()
+        .unwrap()
+        .after(None)
+        .any(|(other, known)| other.user == *id && known >= *revocation)
 }
 
 /// Checks that a node which starts now gets all confirmed revocations. None expires within a schedule.

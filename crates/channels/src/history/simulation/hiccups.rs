@@ -6,7 +6,7 @@ use std::collections::HashSet;
 
 use super::deploys::missed;
 use super::*;
-use crate::history::TokenVerdict;
+use crate::access::TokenVerdict;
 
 const STEPS: usize = 250;
 const USERS: usize = 8;
@@ -46,7 +46,7 @@ impl HiccupNode {
     }
 
     fn accepts(&self, (user, issued_at): (usize, SystemTime), world: &HistoryWorld) -> bool {
-        self.node.feed.accept_token(&user.to_string(), Some(issued_at), world.moment().wall) == TokenVerdict::Valid
+        self.node.accept(&user.to_string(), Some(issued_at), world.moment().wall) == TokenVerdict::Valid
     }
 
     fn check(&self, world: &HistoryWorld) -> Result<(), String> {

@@ -3,7 +3,8 @@
 
 use super::node::{REVOKE_FOR, SentMessage};
 use super::*;
-use crate::history::revocations::Revocations;
+use crate::access::Revocations;
+use crate::history::shared_log::copies::{RevocationCopies, RevocationSource};
 
 /// How long a read waits for an entry.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
@@ -163,7 +164,7 @@ impl HistoryNode {
             match sent {
                 SentMessage::Number(number) if self.log.readiness().has_read_old() => self.confirmed.push(number),
                 SentMessage::Revocation(key, revocation) => {
-                    self.feed.handle_confirmed_revocation(&key, revocation, world.moment());
+                    self.feed.add_revocation(&key, revocation, RevocationSource::Confirmation, world.moment());
                     world.revoked.push((key.user.clone(), revocation));
                     self.logouts.get_mut().push(key.user);
                 }
@@ -221,7 +222,8 @@ impl HistoryNode {
         for _ in self.log.take_losses() {
             self.losses += 1;
             if world.has(HistoryFault::ForgetsRevocations) {
-                *self.feed.revocations().unwrap() = Revocations::new(REVOKE_FOR);
+                *self.access.revocations().unwrap() = Revocations::new(REVOKE_FOR);
+                self.feed.state().copies = Some(RevocationCopies::new(self.access.clone()));
             }
         }
         step
@@ -235,7 +237,7 @@ impl HistoryNode {
             }
         });
         if !world.has(HistoryFault::NoLateLogout) {
-            self.logouts.get_mut().extend(outcome.removals.into_iter().map(|key| key.user));
+            self.logouts.get_mut().extend(outcome.removals.into_iter().map(|removal| removal.id));
         }
         self.post_events();
     }

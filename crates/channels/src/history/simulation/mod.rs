@@ -38,6 +38,7 @@ use super::progress::{Excluded, MemberSink};
 use super::shared_log::entry::EntryContent;
 use super::state::Patterns;
 use super::*;
+use crate::access::{Revocation, RevocationKey};
 use crate::delivery::{
     Author, Broadcast, BroadcastContext, LogPlace, Member, MemberId, Position, Registry, SubscriberId, connection,
 };

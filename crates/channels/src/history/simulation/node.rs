@@ -8,6 +8,7 @@ use wingbeat_phoenix::PayloadRef;
 
 use super::link::BrokerLink;
 use super::*;
+use crate::access::{Access, TokenFacts, TokenVerdict};
 use crate::delivery::Interests;
 use crate::envelope::Envelope;
 
@@ -57,13 +58,14 @@ pub(super) struct HistoryNode {
     has_broker: bool,
     /// Keeps the node in the roster.
     _running: Arc<()>,
+    pub(super) access: Arc<Access>,
     /// The node has an older release, which cannot read all entries.
     pub(super) is_old: bool,
 }
 
 impl HistoryNode {
     pub(super) fn new(history: History, has_broker: bool, world: &mut HistoryWorld) -> Self {
-        Self::with_histories(Vec::new(), history, has_broker, world)
+        Self::with_histories(None, history, has_broker, world)
     }
 
     /// A node of this release that has a broker and revocations.
@@ -72,17 +74,20 @@ impl HistoryNode {
     }
 
     pub(super) fn revoking_for(lasting: Duration, history: History, world: &mut HistoryWorld) -> Self {
-        Self { is_old: false, ..Self::with_histories(vec![Revocation::history(lasting)], history, true, world) }
+        Self { is_old: false, ..Self::with_histories(Some(lasting), history, true, world) }
     }
 
     fn with_histories(
-        mut others: Vec<(TopicPattern, History)>,
+        revoke_for: Option<Duration>,
         history: History,
         has_broker: bool,
         world: &mut HistoryWorld,
     ) -> Self {
         let own_mark = (!has_broker).then(|| world.random.next_u64() as u32);
         own_mark.into_iter().for_each(|mark| world.truth.add(mark, 0, Vec::new()));
+        let access = Arc::new(Access::new());
+        revoke_for.into_iter().for_each(|lasting| access.keep_revocations(lasting));
+        let mut others = Vec::from_iter(revoke_for.map(Revocation::history));
         others.push((TopicPattern::parse("log:*").expect("a pattern"), history));
         let patterns = Patterns::new(others);
         let running = Arc::new(());
@@ -90,13 +95,14 @@ impl HistoryNode {
         let context = BroadcastContext::default();
         let interests = context.interests.clone();
         let source = own_mark.map_or(FeedSource::Shared(LogShare::without_minimum()), |mark| FeedSource::Own { mark });
-        let feed = Arc::new(Feed::new(patterns, source, Arc::new(context), world.now));
+        let feed = Arc::new(Feed::new(patterns, source, Arc::new(context), world.now).with_access(&access));
         let workers: Vec<_> = (0..world.random.within(1..4)).map(|_| Worker::default()).collect();
         feed.start(workers.len());
         Self {
             log: LogNode::new(feed.clone(), Duration::ZERO, world.random.next_u64(), world.now),
             link: BrokerLink::default(),
             feed,
+            access,
             interests,
             workers,
             losses: 0,
@@ -168,6 +174,11 @@ impl HistoryNode {
         self.log.outbox().lock().push_together(messages, Some(number), world.now).expect("there is space");
     }
 
+    /// Checks a token with which `user` logs in.
+    pub(super) fn accept(&self, user: &str, issued_at: Option<SystemTime>, now: SystemTime) -> TokenVerdict {
+        self.access.revocations().unwrap().accept(&TokenFacts::at(user, issued_at), now)
+    }
+
     /// Revokes the tokens of `id`, and logs it out.
     pub(super) fn revoke(&mut self, id: &str, world: &HistoryWorld) {
         let revocation = Revocation::at(world.moment().wall);
@@ -176,8 +187,7 @@ impl HistoryNode {
             let envelope = Envelope::encode("", &topic, event, PayloadRef::Json(&payload), usize::MAX);
             (self.feed.prepare(envelope.expect("it is small"), None, world.moment()), SentMessage::Unchecked)
         };
-        let mut messages =
-            Vec::from_iter(revocation.to_broadcasts(std::slice::from_ref(&key)).into_iter().map(to_message));
+        let mut messages = Vec::from_iter(revocation.to_broadcasts(&key).into_iter().map(to_message));
         messages[0].1 = SentMessage::Revocation(key, revocation);
         self.log.outbox().lock().push_together(messages, None, world.now).expect("there is space");
     }

@@ -3,7 +3,7 @@
 
 pub(in crate::history) use super::deploys::answer_new_node;
 use super::*;
-use crate::history::TokenVerdict;
+use crate::access::TokenVerdict;
 
 /// How long a scene runs after its event.
 const WATCH_FOR: Duration = Duration::from_secs(10);
@@ -143,8 +143,7 @@ impl Scene {
     }
 
     fn is_revoked(&self) -> bool {
-        self.node.feed.revocations().unwrap().judge("thief", None, None, self.world.moment().wall)
-            != TokenVerdict::Valid
+        self.node.accept("thief", None, self.world.moment().wall) != TokenVerdict::Valid
     }
 
     fn revocation(&mut self) -> String {

@@ -1,7 +1,7 @@
 //! Runs nodes on a broker that is small, that others have filled, or that keeps the log shorter than it says.
 
 use super::*;
-use crate::history::TokenVerdict;
+use crate::access::TokenVerdict;
 
 /// The limit of the broker, in bytes. The nodes' share is half of it.
 const BROKER_BYTES: usize = 100_000;
@@ -60,7 +60,7 @@ impl SmallCluster {
         self.nodes = vec![HistoryNode::with_revocations(self.history, &mut self.world)];
         self.rest(4);
         assert!(self.nodes[0].is_ready());
-        assert_eq!(self.nodes[0].feed.accept_token("thief", None, self.world.moment().wall), TokenVerdict::Revoked);
+        assert_eq!(self.nodes[0].accept("thief", None, self.world.moment().wall), TokenVerdict::Revoked);
         assert_eq!(self.kept(), kept);
     }
 }
@@ -202,15 +202,17 @@ fn broadcasts_wait_rather_than_push_out_the_last_whole_checkpoint() {
     }
 }
 
+/// Asks for the space of a revocation, as the API does.
+fn has_space(cluster: &SmallCluster, user: &str) -> bool {
+    let mut revocations = cluster.nodes[0].access.revocations().unwrap();
+    revocations.reserve([RevocationKey::new(user, None)].iter(), cluster.world.moment().wall).is_ok()
+}
+
 #[test]
 fn revocations_that_would_not_fit_are_refused() {
     let mut cluster = SmallCluster::new(1, History::new(), Some(BROKER_BYTES));
     let mut count = 0;
-    while cluster.nodes[0]
-        .feed
-        .check_revocation_space(&[RevocationKey::new(&count.to_string(), None)], cluster.world.moment())
-        .is_ok()
-    {
+    while has_space(&cluster, &count.to_string()) {
         cluster.nodes[0].revoke(&count.to_string(), &cluster.world);
         cluster.send(5);
         count += 1;
@@ -219,9 +221,7 @@ fn revocations_that_would_not_fit_are_refused() {
     cluster.check_restart();
     let now = cluster.world.moment().wall;
     assert!(
-        count > 40
-            && !(0..count)
-                .any(|id| cluster.nodes[0].feed.accept_token(&id.to_string(), None, now) == TokenVerdict::Valid)
+        count > 40 && !(0..count).any(|id| cluster.nodes[0].accept(&id.to_string(), None, now) == TokenVerdict::Valid)
     );
 }
 
@@ -294,7 +294,7 @@ fn a_revocation_keeps_no_expired_entries_in_a_broker_that_refuses_every_entry() 
 }
 
 #[test]
-fn an_expired_revocation_survives_each_loss_of_its_entry_and_keeps_no_old_entries_in_the_log() {
+fn an_old_revocation_survives_each_loss_of_its_entry_and_keeps_no_old_entries_in_the_log() {
     let history = History::new().with_max_age(MINUTE);
     for event in ["none", "all nodes are down", "the log is emptied", "checkpoints", "the broker drops old entries"] {
         let mut world = HistoryWorld::new(0, None, connection());
@@ -327,8 +327,8 @@ fn an_expired_revocation_survives_each_loss_of_its_entry_and_keeps_no_old_entrie
 
         cluster.nodes = vec![HistoryNode::revoking_for(MINUTE, history, &mut cluster.world)];
         cluster.rest(5);
-        let check = |user| cluster.nodes[0].feed.accept_token(user, issued_at, cluster.world.moment().wall);
-        assert_eq!(["thief", "other"].map(check), [TokenVerdict::Expired, TokenVerdict::Valid], "{event}");
+        let check = |user| cluster.nodes[0].accept(user, issued_at, cluster.world.moment().wall);
+        assert_eq!(["thief", "other"].map(check), [TokenVerdict::Revoked, TokenVerdict::Valid], "{event}");
     }
 }
 
@@ -410,4 +410,33 @@ fn a_trimmed_backup_that_replaces_a_short_new_log_gets_a_loss_report() {
     cluster.broker.restore(backup, &mut cluster.world);
     cluster.rest(5);
     assert_eq!(cluster.world.reach.loss_reports, 1);
+}
+
+#[test]
+fn in_a_small_broker_old_revocations_give_way_and_a_new_node_still_rejects_their_tokens() {
+    let history = History::new().with_max_age(MINUTE);
+    let mut cluster = SmallCluster::new(0, history, Some(16 * BROKER_BYTES));
+    cluster.nodes = (0..2).map(|_| HistoryNode::revoking_for(MINUTE, history, &mut cluster.world)).collect();
+    cluster.rest(5);
+    let mut tokens = Vec::new();
+    for round in 0..20 {
+        for user in (0..100).map(|user| format!("{round}-{user}")) {
+            assert!(has_space(&cluster, &user), "{user}");
+            cluster.nodes[round % 2].revoke(&user, &cluster.world);
+            tokens.push((user, cluster.world.moment().wall - Duration::from_secs(1)));
+        }
+        cluster.send(20);
+        cluster.rest(30);
+
+        // Only what the broker has counts.
+        cluster.nodes[round % 2] = HistoryNode::revoking_for(MINUTE, history, &mut cluster.world);
+        cluster.rest(5);
+        let now = cluster.world.moment().wall;
+        for (node, (user, issued_at)) in cluster.nodes.iter().flat_map(|node| tokens.iter().map(move |it| (node, it))) {
+            assert_ne!(node.accept(user, Some(*issued_at), now), TokenVerdict::Valid, "{user}");
+        }
+        assert_eq!(cluster.nodes[0].accept("other", Some(now - MINUTE), now), TokenVerdict::Valid);
+    }
+    let now = cluster.world.moment().wall;
+    assert_eq!(cluster.nodes[1].accept("other", Some(tokens[0].1), now), TokenVerdict::Expired);
 }

@@ -3,6 +3,7 @@
 //! It uses a rollback journal: unlike a write-ahead log, that needs no shared memory, and lets a server read the file
 //! on a read-only disk.
 
+use std::borrow::Cow;
 use std::hash::Hasher as _;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use std::time::{Duration, SystemTime};
 use rusqlite::{Connection, ErrorCode, OpenFlags, Params, Row, TransactionBehavior, params};
 
 use super::{NotStored, StoredUser};
-use crate::access::{ExpiredRevocations, Revocation, RevocationKey};
+use crate::access::{Revocation, RevocationKey, Scope};
 use crate::presence::PresenceKey;
 
 const APPLICATION_ID: i64 = 0x5742_7374;
@@ -49,8 +50,10 @@ struct FileStamp {
 /// The changes of one transaction.
 pub(super) struct Changes<'a> {
     pub(super) revocations: Vec<(RevocationKey, Revocation)>,
-    /// Earlier revocations have expired. `None` if the server keeps no revocations.
-    pub(super) oldest_in_force: Option<Revocation>,
+    /// The summaries, if they may have changed.
+    pub(super) summaries: Vec<(RevocationKey, Revocation)>,
+    /// The summaries cover the revocations up to this time, so the file drops them.
+    pub(super) cutoff: Option<Revocation>,
     pub(super) server: i64,
     /// `None` removes a user.
     pub(super) users: Vec<(&'a PresenceKey, Option<&'a StoredUser>)>,
@@ -148,7 +151,7 @@ impl Database {
         Ok(self.seen_version.replace(version) != Some(version))
     }
 
-    /// The revocations that were stored since the last call, and the summaries of all that have expired.
+    /// The revocations that were stored since the last call, and all summaries.
     pub(super) fn read_revocations(&mut self) -> Result<Vec<(RevocationKey, Revocation)>> {
         let transaction = self.connection.transaction()?;
         let sql = "SELECT user, topic, at_ms, checksum FROM revocations WHERE number > ?";
@@ -185,8 +188,9 @@ impl Database {
     pub(super) fn write(&mut self, changes: &Changes<'_>) -> Result<()> {
         let transaction = self.connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
         write_revocations(&transaction, &changes.revocations)?;
-        if let Some(oldest_in_force) = changes.oldest_in_force {
-            summarize_expired(&transaction, oldest_in_force)?;
+        write_summaries(&transaction, &changes.summaries)?;
+        if let Some(cutoff) = changes.cutoff {
+            transaction.execute("DELETE FROM revocations WHERE at_ms <= ?", [cutoff.at_ms.cast_signed()])?;
         }
         write_users(&transaction, changes)?;
         transaction.commit()?;
@@ -270,29 +274,26 @@ fn write_revocations(connection: &Connection, revocations: &[(RevocationKey, Rev
     Ok(())
 }
 
-/// Moves the expired revocations into the summaries, which bounds the size of the file.
-fn summarize_expired(connection: &Connection, oldest_in_force: Revocation) -> Result<()> {
-    let sql = "DELETE FROM revocations WHERE at_ms < ? RETURNING user, topic, at_ms, checksum";
-    let mut rows = select(connection, sql, [oldest_in_force.at_ms.cast_signed()], read_revocation)?;
-    if rows.is_empty() {
-        return Ok(());
-    }
-    rows.extend(select(connection, "DELETE FROM summaries RETURNING *", [], read_revocation)?);
-    let mut expired = ExpiredRevocations::default();
-    for (key, revocation) in rows {
-        expired.add(&key, revocation);
-    }
-    for (key, revocation) in expired.all_stored() {
-        connection.execute("INSERT INTO summaries VALUES (?, ?, ?, ?)", revocation_row(&key, revocation))?;
+/// Of two summaries with the same filter, the later one stays. So the table has one set of rows for the cutoff.
+fn write_summaries(connection: &Connection, summaries: &[(RevocationKey, Revocation)]) -> Result<()> {
+    for (key, revocation) in summaries {
+        let row = revocation_row(key, *revocation);
+        connection.execute("DELETE FROM summaries WHERE user = ? AND at_ms < ?", params![row.0, row.2])?;
+        let sql =
+            "INSERT INTO summaries SELECT ?1, ?2, ?3, ?4 WHERE NOT EXISTS (SELECT 1 FROM summaries WHERE user = ?1)";
+        connection.execute(sql, row)?;
     }
     Ok(())
 }
 
-fn revocation_row(key: &RevocationKey, revocation: Revocation) -> (&str, &str, i64, i64) {
-    let user = key.user.as_str();
-    let topic = key.topic.as_deref().unwrap_or_default();
+fn revocation_row(key: &RevocationKey, revocation: Revocation) -> (Cow<'_, str>, &str, i64, i64) {
+    let (user, topic) = match &key.scope {
+        Scope::Topic(topic) => (key.user.as_str().into(), topic.as_str()),
+        Scope::Everywhere | Scope::Session(_) => (key.to_stored(), ""),
+    };
     let at_ms = revocation.at_ms.cast_signed();
-    (user, topic, at_ms, checksum(user, topic, at_ms))
+    let checksum = checksum(&user, topic, at_ms);
+    (user, topic, at_ms, checksum)
 }
 
 fn read_revocation(row: &Row<'_>) -> Result<(RevocationKey, Revocation)> {
@@ -300,7 +301,8 @@ fn read_revocation(row: &Row<'_>) -> Result<(RevocationKey, Revocation)> {
     let topic: String = row.get(1)?;
     let at_ms: i64 = row.get(2)?;
     verify(row, checksum(&user, &topic, at_ms))?;
-    let key = RevocationKey::new(&user, (!topic.is_empty()).then_some(&topic));
+    let key =
+        if topic.is_empty() { RevocationKey::from_stored(&user) } else { RevocationKey::new(&user, Some(&topic)) };
     Ok((key, Revocation { at_ms: at_ms.cast_unsigned() }))
 }
 

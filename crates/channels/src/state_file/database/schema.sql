@@ -7,6 +7,7 @@ PRAGMA user_version = 1;
 -- A row that changes gets a new number, so other servers read only the rows after the last one that they know.
 CREATE TABLE revocations (
   number INTEGER PRIMARY KEY AUTOINCREMENT,
+  -- For a session, the key that it has in the shared log.
   user TEXT NOT NULL,
   -- Empty for a logout.
   topic TEXT NOT NULL,
@@ -16,7 +17,7 @@ CREATE TABLE revocations (
 ) STRICT;
 CREATE INDEX revocations_by_time ON revocations (at_ms);
 
--- The summaries of the expired revocations, in the form that they have in the shared log.
+-- The cutoff and the other summaries of revocations, in the form that they have in the shared log.
 CREATE TABLE summaries (user TEXT NOT NULL, topic TEXT NOT NULL, at_ms INTEGER NOT NULL, checksum INTEGER NOT NULL) STRICT;
 
 -- The servers that have stored users, until another server has taken these over.

@@ -3,18 +3,29 @@ use std::collections::BTreeMap;
 use wingbeat_base::SeededRandom;
 
 use super::*;
+use crate::access::{LateRemoval, RevocationSpace, Revocations, SessionId};
 
 fn key(user: u64) -> RevocationKey {
-    RevocationKey::new(&format!("user\0{user}"), user.is_multiple_of(3).then_some("team:1"))
+    let id = format!("user\0{user}");
+    match user % 3 {
+        0 => RevocationKey::new(&id, Some("team:1")),
+        1 => RevocationKey::new(&id, None),
+        _ => RevocationKey::of_session(&id, SessionId::of(Some("phone"))),
+    }
 }
 
-/// Revokes each user at the time of its number.
-fn revoke(database: &mut Database, users: std::ops::Range<u64>, oldest_in_force: u64) {
+fn changes(revocations: Vec<(RevocationKey, Revocation)>) -> Changes<'static> {
+    Changes { revocations, summaries: Vec::new(), cutoff: None, server: 1, users: Vec::new(), has_all_users: false }
+}
+
+/// Revokes each user at the time of its number, and evicts the revocations up to `cutoff`.
+fn revoke(database: &mut Database, users: std::ops::Range<u64>, cutoff: u64) {
+    let mut evicting = Revocations::new(Duration::ZERO);
+    evicting.add(&key(0), Revocation { at_ms: cutoff }, LateRemoval::Never, SystemTime::now());
+    evicting.fit(RevocationSpace { all_bytes: 0, old_bytes: 0 }, SystemTime::now());
     let revocations = users.map(|user| (key(user), Revocation { at_ms: user })).collect();
-    let oldest_in_force = Some(Revocation { at_ms: oldest_in_force });
-    database
-        .write(&Changes { revocations, oldest_in_force, server: 1, users: Vec::new(), has_all_users: false })
-        .unwrap();
+    let cutoff = evicting.cutoff(SystemTime::now());
+    database.write(&Changes { summaries: evicting.summaries(), cutoff, ..changes(revocations) }).unwrap();
 }
 
 fn load(path: &Path) -> Result<BTreeMap<RevocationKey, Revocation>> {
@@ -31,8 +42,7 @@ fn a_server_reads_each_revocation_of_another_once_and_the_later_one_counts() {
     for (at_ms, is_news) in [(5, true), (4, false), (5, false), (6, true)] {
         let revocations = vec![(key(1), Revocation { at_ms })];
         let expected = if is_news { revocations.clone() } else { Vec::new() };
-        old.write(&Changes { revocations, oldest_in_force: None, server: 1, users: Vec::new(), has_all_users: false })
-            .unwrap();
+        old.write(&changes(revocations)).unwrap();
         assert_eq!(new.has_changed().unwrap(), is_news);
         assert_eq!(new.read_revocations().unwrap(), expected);
     }
@@ -55,23 +65,21 @@ fn the_writes_of_servers_do_not_count_as_a_replaced_file() {
 }
 
 #[test]
-fn the_file_stops_growing_when_revocations_expire_and_still_covers_them() {
+fn the_file_stops_growing_when_revocations_are_evicted_and_still_covers_them() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("state.db");
     let mut database = Database::create(&path).unwrap();
     for first in (1_000..21_000).step_by(1_000) {
-        revoke(&mut database, first..first + 1_000, first);
+        revoke(&mut database, first..first + 1_000, first - 1);
         assert!(path.metadata().unwrap().len() < 200_000);
     }
-    let mut expired = ExpiredRevocations::default();
-    let stored = load(&path).unwrap();
-    assert_eq!(stored.len(), 1_000 + 16);
-    for (key, revocation) in stored.iter().filter(|(_, revocation)| revocation.at_ms < 20_000) {
-        expired.add(key, *revocation);
-    }
-    for user in 1_000..20_000 {
-        assert_eq!(expired.add(&key(user), Revocation { at_ms: user }), None);
-    }
+    // Another server may have an earlier cutoff.
+    revoke(&mut database, 0..0, 5_000);
+    let (summaries, revocations): (Vec<_>, Vec<_>) =
+        load(&path).unwrap().into_iter().partition(|(key, _)| key.is_summary());
+    assert_eq!(Vec::from_iter(summaries.iter().map(|(_, cutoff)| cutoff.at_ms)), [19_999; 16]);
+    let expected = BTreeMap::from_iter((20_000..21_000).map(|user| (key(user), Revocation { at_ms: user })));
+    assert_eq!(BTreeMap::from_iter(revocations), expected);
 }
 
 #[test]
@@ -113,8 +121,7 @@ fn a_full_disk_is_worth_a_retry_and_a_read_only_file_is_not() {
         let mut database = Database::create(&folder.path().join(pragma)).unwrap();
         database.connection.pragma_update(None, pragma, 1).unwrap();
         let revocations = (0..1_000).map(|user| (key(user), Revocation { at_ms: 1 })).collect();
-        let changes =
-            Changes { revocations, oldest_in_force: None, server: 1, users: Vec::new(), has_all_users: false };
+        let changes = changes(revocations);
         assert_eq!(database.write(&changes).unwrap_err().consequence(), expected);
     }
 }

@@ -15,10 +15,10 @@ use std::time::{Duration, Instant};
 use super::needs::HEARTBEAT;
 use super::share::SEGMENTS_IN_LOG;
 use super::{CheckpointKeeper, CheckpointPhase, CheckpointedHistory, STALL};
-use crate::history::options::HistoryKind;
-use crate::history::revocations::{MAX_REVOCATION_BYTES, Revocations};
+use crate::access::{MAX_REVOCATION_BYTES, RevocationSpace};
 use crate::history::shared_log::broker::LogLimits;
 use crate::history::shared_log::control::ControlMessage;
+use crate::history::shared_log::copies::RevocationCopies;
 use crate::history::summary::HistorySummary;
 use crate::times::MAX_OUTAGE;
 
@@ -59,7 +59,7 @@ pub(in crate::history) struct KeptContent {
     /// The offset of its oldest message. For revocations, this already allows for checkpoints.
     pub(in crate::history) oldest: Option<u64>,
     pub(in crate::history) has_answers: bool,
-    pub(in crate::history) kind: HistoryKind,
+    pub(in crate::history) is_of_revocations: bool,
 }
 
 /// What this node has done about the size of the log, and what the broker has answered.
@@ -96,9 +96,12 @@ impl CheckpointKeeper {
         (self.segment() < self.needs.segment()).then(|| self.segment() as usize)
     }
 
-    /// The size at which the API refuses further revocations. They leave a quarter of the segment to the histories.
-    pub(in crate::history) fn max_revocation_bytes(&self) -> usize {
-        self.small_segment().map_or(MAX_REVOCATION_BYTES, |segment| MAX_REVOCATION_BYTES.min(segment / 4 * 3))
+    /// The space for revocations. In a small broker, they leave a quarter of the segment to the histories, and the old
+    /// ones get only a quarter.
+    pub(in crate::history) fn revocation_space(&self) -> RevocationSpace {
+        let quarter =
+            self.small_segment().map_or(MAX_REVOCATION_BYTES, |segment| MAX_REVOCATION_BYTES.min(segment / 4));
+        RevocationSpace { all_bytes: MAX_REVOCATION_BYTES.min(3 * quarter), old_bytes: quarter }
     }
 
     /// The most bytes of messages between two checkpoints of a history.
@@ -155,14 +158,13 @@ impl CheckpointKeeper {
     }
 
     /// Schedules a new copy of each revocation whose last copy in the log is lost, or lies too far back. Returns
-    /// whether other entries must wait for the new copies. `index` is the index of the history of revocations.
+    /// whether other entries must wait for the new copies.
     ///
     /// A *distance* is the number of bytes that follow a copy in the log. `docs/internals/cluster.md` explains the
     /// numbers, in "How the log keeps revocations".
     pub(in crate::history) fn renew(
         &self,
-        index: usize,
-        revocations: &mut Revocations,
+        revocations: &mut RevocationCopies,
         nodes: u64,
         batch_bytes: u64,
         now: Instant,
@@ -182,7 +184,8 @@ impl CheckpointKeeper {
         let wanted_distance = safe_distance.min(early_distance).max(self.min_trim_bytes());
 
         let is_beyond = |offset: u64, distance: u64| self.extent.bytes_from(offset) > distance;
-        let mut renew_before = self.histories[index].covered_at.offset.max(self.aged_before(now));
+        // The history of revocations comes first.
+        let mut renew_before = self.histories[0].covered_at.offset.max(self.aged_before(now));
         if let Some(oldest) = revocations.oldest_offset()
             && is_beyond(oldest, wanted_distance)
         {
@@ -281,11 +284,8 @@ impl CheckpointKeeper {
         self.extent.set_first(first);
         let has_dropped_control = self.growth.first_control.is_some_and(|offset| offset < first);
         for (history, content) in self.histories.iter_mut().zip(contents) {
-            history.is_lost = match content.kind {
-                HistoryKind::Messages => has_dropped_control && history.needed_from(content) < first,
-                // The node writes lost revocations back as messages, so they need no checkpoint.
-                HistoryKind::Revocations => false,
-            };
+            // The node writes lost revocations back as messages, so they need no checkpoint.
+            history.is_lost = !content.is_of_revocations && has_dropped_control && history.needed_from(content) < first;
             if is_last_check {
                 history.attempts.skip_delay();
             }
@@ -305,11 +305,13 @@ impl CheckpointKeeper {
         // A checkpoint also says which topics have lost nothing, which spares old positions a gap. Only a full broker
         // gives that up, and drops expired entries without a checkpoint.
         for (history, content) in self.histories.iter().zip(contents) {
-            let expired = match content.kind {
-                _ if !is_full => 0,
-                HistoryKind::Messages => self.extent.before_newest(history.own.history.max_age(), u64::MAX, now),
+            let expired = if !is_full {
+                0
+            } else if content.is_of_revocations {
                 // No client has a position in the revocations.
-                HistoryKind::Revocations => u64::MAX,
+                u64::MAX
+            } else {
+                self.extent.before_newest(history.own.history.max_age(), u64::MAX, now)
             };
             offset = offset.min(history.covered_at.offset.max(expired));
         }
@@ -386,13 +388,10 @@ impl CheckpointedHistory {
     /// The offset from which a new node must read to get all that this node keeps of this history.
     fn needed_from(&self, content: &KeptContent) -> u64 {
         let oldest = content.oldest.unwrap_or(u64::MAX);
-        match content.kind {
-            HistoryKind::Messages => oldest.max(self.covered_at.offset),
-            HistoryKind::Revocations => oldest,
-        }
+        if content.is_of_revocations { oldest } else { oldest.max(self.covered_at.offset) }
     }
 }
 
 fn revocations_content(contents: &[KeptContent]) -> Option<&KeptContent> {
-    contents.iter().find(|content| content.kind == HistoryKind::Revocations)
+    contents.iter().find(|content| content.is_of_revocations)
 }

@@ -9,11 +9,11 @@ use std::time::Instant;
 use bytes::BytesMut;
 
 use super::format::CheckpointItem;
+use crate::access::Revocation;
 use crate::delivery::LogPlace;
-use crate::history::kept::Kept;
 use crate::history::memory::{HistoryMemory, KeptRecord};
 use crate::history::moment::Moment;
-use crate::history::revocations::{Revocation, RevocationSource, Revocations};
+use crate::history::shared_log::copies::{RevocationCopies, RevocationSource};
 use crate::history::shared_log::runs::{MarkRun, MarkRuns};
 use crate::history::summary::HistorySummary;
 
@@ -38,11 +38,8 @@ pub(super) struct CheckpointLoader {
 pub(super) struct MalformedCheckpoint;
 
 impl CheckpointLoader {
-    pub(super) fn new(kept: &Kept, start: LogPlace) -> Self {
-        let older = match kept {
-            Kept::Messages(memory) => Some(memory.for_older_messages()),
-            Kept::Revocations(_) => None,
-        };
+    pub(super) fn new(kept: Option<&HistoryMemory>, start: LogPlace) -> Self {
+        let older = kept.map(HistoryMemory::for_older_messages);
         Self { start, older, runs: Vec::new(), input: BytesMut::new(), topic: String::new(), has_ended: false }
     }
 
@@ -61,11 +58,16 @@ impl CheckpointLoader {
     }
 
     /// Adds the content of the checkpoint to `kept` and `runs`. Call this after the last part.
-    pub(super) fn finish(self, kept: &mut Kept, runs: &mut MarkRuns, now: Instant) -> Result<(), MalformedCheckpoint> {
+    pub(super) fn finish(
+        self,
+        kept: Option<&mut HistoryMemory>,
+        runs: &mut MarkRuns,
+        now: Instant,
+    ) -> Result<(), MalformedCheckpoint> {
         if !self.has_ended {
             return Err(MalformedCheckpoint);
         }
-        if let Kept::Messages(memory) = kept
+        if let Some(memory) = kept
             && let Some(older) = self.older
         {
             memory.continue_from(older, now);
@@ -132,7 +134,7 @@ pub(super) struct RevocationLoader {
 
 impl RevocationLoader {
     /// Reads the next part of the checkpoint that began at the offset `bid_offset`.
-    pub(super) fn handle_part(&mut self, part: &[u8], bid_offset: u64, revocations: &mut Revocations, now: Moment) {
+    pub(super) fn handle_part(&mut self, part: &[u8], bid_offset: u64, copies: &mut RevocationCopies, now: Moment) {
         self.input.extend_from_slice(part);
         while let Some(item) = CheckpointItem::split_off(&mut self.input) {
             match CheckpointItem::decode(&item) {
@@ -143,7 +145,7 @@ impl RevocationLoader {
                         && let Some(payload) = record.payload()
                         && let Some((key, revocation)) = Revocation::read(&self.topic, &payload, record.sent_at())
                     {
-                        revocations.merge(&key, revocation, RevocationSource::Checkpoint(bid_offset), now);
+                        copies.merge(&key, revocation, RevocationSource::Checkpoint(bid_offset), now);
                     }
                 }
                 Some(_) => {}
@@ -203,15 +205,15 @@ mod tests {
             let parts = Vec::from_iter(std::iter::from_fn(|| writer.take_part(&early, &MarkRuns::default(), part_bytes)));
             prop_assert_eq!(parts.iter().position(|part| part.is_last), Some(parts.len() - 1));
             let load = |parts: &mut dyn Iterator<Item = &[u8]>| {
-                let mut late = Kept::Messages(read_after(start, |topic| topic < 2));
-                let mut loader = CheckpointLoader::new(&late, LogPlace::end_of(start));
+                let mut late = read_after(start, |topic| topic < 2);
+                let mut loader = CheckpointLoader::new(Some(&late), LogPlace::end_of(start));
                 for part in parts {
                     loader.handle_part(part, summary, now)?;
                 }
-                loader.finish(&mut late, &mut MarkRuns::default(), now.instant).map(|()| late)
+                loader.finish(Some(&mut late), &mut MarkRuns::default(), now.instant).map(|()| late)
             };
 
-            let Kept::Messages(late) = load(&mut parts.iter().map(|part| &part.bytes[..])).unwrap() else { panic!() };
+            let late = load(&mut parts.iter().map(|part| &part.bytes[..])).unwrap();
             for (topic, after) in TOPICS[..2].iter().flat_map(|topic| (0..30).map(move |after| (topic, after))) {
                 prop_assert_eq!(missed(&late, topic, after), missed(&early, topic, after));
             }

@@ -8,9 +8,10 @@ use wingbeat_base::warn_throttled;
 use super::loader::CheckpointLoader;
 use super::{Checkpoint, CheckpointBid, CheckpointKeeper, CheckpointedHistory, has_all_of};
 use crate::delivery::LogPlace;
-use crate::history::kept::Kept;
+use crate::history::memory::HistoryMemory;
 use crate::history::moment::Moment;
 use crate::history::shared_log::control::{CheckpointPart, HeldHistory};
+use crate::history::shared_log::copies::RevocationCopies;
 use crate::history::shared_log::runs::MarkRuns;
 use crate::history::summary::HistorySummary;
 
@@ -32,27 +33,35 @@ pub(super) struct HistoryLoader {
 impl CheckpointKeeper {
     /// Creates a loader for each history that a checkpoint of `of` would improve. That includes a checkpoint whose
     /// messages have expired, because it validates positions from before the log's start.
-    pub(super) fn loaders_for(&self, of: &HeldHistory, kept: &[Kept]) -> Vec<HistoryLoader> {
+    pub(super) fn loaders_for(&self, of: &HeldHistory, kept: &[Option<HistoryMemory>]) -> Vec<HistoryLoader> {
         let mut loaders = Vec::new();
         for (index, kept) in kept.iter().enumerate() {
             let CheckpointedHistory { own, loaded, .. } = &self.histories[index];
             let is_better = loaded.is_none_or(|loaded| rank(of, &own.history) > loaded);
             let has_older_messages = of.history.includes(&own.history) && of.lacks < self.start;
             if is_better && has_older_messages {
-                loaders
-                    .push(HistoryLoader { index, loader: CheckpointLoader::new(kept, LogPlace::end_of(self.start)) });
+                loaders.push(HistoryLoader {
+                    index,
+                    loader: CheckpointLoader::new(kept.as_ref(), LogPlace::end_of(self.start)),
+                });
             }
         }
         loaders
     }
 
     /// Passes the next part to the loaders of `checkpoint`. Drops each loader of a history that finds it malformed.
-    pub(super) fn load_part(&self, checkpoint: &mut Checkpoint, part: &CheckpointPart, kept: &mut [Kept], now: Moment) {
+    pub(super) fn load_part(
+        &self,
+        checkpoint: &mut Checkpoint,
+        part: &CheckpointPart,
+        copies: Option<&mut RevocationCopies>,
+        now: Moment,
+    ) {
         checkpoint.parts += 1;
         if let Some(loader) = &mut checkpoint.revocations
-            && let Some(revocations) = kept.iter_mut().find_map(Kept::revocations)
+            && let Some(copies) = copies
         {
-            loader.handle_part(&part.bytes, checkpoint.bid.at.offset, revocations, now);
+            loader.handle_part(&part.bytes, checkpoint.bid.at.offset, copies, now);
         }
         checkpoint.loaders.retain_mut(|HistoryLoader { index, loader }| {
             let loaded = loader.handle_part(&part.bytes, &self.histories[*index].own.history, now);
@@ -65,11 +74,17 @@ impl CheckpointKeeper {
 
     /// Call this after the last part. Adds the loaded messages to the histories, and records which histories the
     /// checkpoint covers.
-    pub(super) fn complete(&mut self, checkpoint: Checkpoint, kept: &mut [Kept], runs: &mut MarkRuns, now: Instant) {
+    pub(super) fn complete(
+        &mut self,
+        checkpoint: Checkpoint,
+        kept: &mut [Option<HistoryMemory>],
+        runs: &mut MarkRuns,
+        now: Instant,
+    ) {
         let Checkpoint { bid: CheckpointBid { of, at, .. }, loaders, .. } = checkpoint;
         for HistoryLoader { index, loader } in loaders {
             let CheckpointedHistory { own, loaded, .. } = &mut self.histories[index];
-            match loader.finish(&mut kept[index], runs, now) {
+            match loader.finish(kept[index].as_mut(), runs, now) {
                 Ok(()) => {
                     *loaded = Some(rank(&of, &own.history));
                     // This node counts as lacking fewer old messages only if the checkpoint has all that this history

@@ -6,9 +6,10 @@ use self::CheckpointPhase::{Bidding, Following, Idle, Missed};
 use super::loader::RevocationLoader;
 use super::writer::CheckpointWriter;
 use super::{BidPosition, Checkpoint, CheckpointBid, CheckpointKeeper, NewestPart, ReadContext, STALL};
-use crate::history::kept::Kept;
-use crate::history::revocations::Revocation;
+use crate::access::Revocation;
+use crate::history::memory::HistoryMemory;
 use crate::history::shared_log::control::{CheckpointPart, ControlMessage, HeldHistory};
+use crate::history::shared_log::copies::RevocationCopies;
 use crate::history::shared_log::runs::MarkRuns;
 
 /// The rate at which a node writes a checkpoint. The rate is limited, because the messages of nodes with slow links
@@ -73,7 +74,7 @@ impl CheckpointKeeper {
         id: u64,
         seen: u64,
         of: HeldHistory,
-        kept: &[Kept],
+        kept: &[Option<HistoryMemory>],
         reading: ReadContext,
     ) {
         self.growth.first_control.get_or_insert(reading.place.offset);
@@ -93,7 +94,7 @@ impl CheckpointKeeper {
     }
 
     /// Begins the checkpoint of a bid that has won. Any other bid of this node that is still on its way has lost.
-    fn begin(&mut self, bid: CheckpointBid, kept: &[Kept], reading: ReadContext) {
+    fn begin(&mut self, bid: CheckpointBid, kept: &[Option<HistoryMemory>], reading: ReadContext) {
         let of = &bid.of;
         let now = reading.now.instant;
         for history in self.histories.iter_mut().filter(|history| history.is_covered_by(of)) {
@@ -123,7 +124,8 @@ impl CheckpointKeeper {
     /// If `now` is `None`, there is no rate limit.
     pub(in crate::history) fn poll_part(
         &mut self,
-        kept: &[Kept],
+        kept: &[Option<HistoryMemory>],
+        copies: Option<&RevocationCopies>,
         runs: &MarkRuns,
         max_bytes: usize,
         now: Option<Instant>,
@@ -145,8 +147,8 @@ impl CheckpointKeeper {
         }
 
         let part = match &kept[*index] {
-            Kept::Messages(memory) => writer.take_part(memory, runs, max_bytes),
-            Kept::Revocations(revocations) => writer.take_revocations(revocations, max_bytes),
+            Some(memory) => writer.take_part(memory, runs, max_bytes),
+            None => writer.take_revocations(copies?, max_bytes),
         };
         part.map(ControlMessage::Part)
     }
@@ -155,7 +157,8 @@ impl CheckpointKeeper {
     pub(in crate::history) fn handle_part(
         &mut self,
         part: &CheckpointPart,
-        kept: &mut [Kept],
+        kept: &mut [Option<HistoryMemory>],
+        copies: Option<&mut RevocationCopies>,
         runs: &mut MarkRuns,
         reading: ReadContext,
     ) {
@@ -176,7 +179,7 @@ impl CheckpointKeeper {
             }
             Following { mut checkpoint, .. } => {
                 self.doubtful.clear();
-                self.load_part(&mut checkpoint, part, kept, reading.now);
+                self.load_part(&mut checkpoint, part, copies, reading.now);
                 if part.is_last {
                     self.complete(*checkpoint, kept, runs, reading.now.instant);
                     Idle

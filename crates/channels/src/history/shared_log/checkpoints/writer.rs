@@ -10,10 +10,11 @@
 use bytes::BytesMut;
 
 use super::format::{CheckpointItem, RUN_BYTES};
+use crate::access::RevocationKey;
 use crate::delivery::LogPlace;
 use crate::history::memory::HistoryMemory;
-use crate::history::revocations::{RevocationKey, Revocations};
 use crate::history::shared_log::control::CheckpointPart;
+use crate::history::shared_log::copies::RevocationCopies;
 use crate::history::shared_log::runs::MarkRuns;
 
 /// The [`MarkRuns`] in a checkpoint, which validate old positions, may take the history's memory limit divided by this
@@ -81,7 +82,11 @@ impl CheckpointWriter {
 
     /// As [`take_part`](Self::take_part), for the history of revocations. Such a checkpoint also has those that came
     /// after its bid, because the map has forgotten what they replaced.
-    pub(super) fn take_revocations(&mut self, revocations: &Revocations, max_bytes: usize) -> Option<CheckpointPart> {
+    pub(super) fn take_revocations(
+        &mut self,
+        revocations: &RevocationCopies,
+        max_bytes: usize,
+    ) -> Option<CheckpointPart> {
         let nothing = LogPlace::default();
         let mut unwritten = revocations.after(self.last_key.as_ref());
         while self.next.is_some() && self.output.len() < max_bytes {

@@ -165,7 +165,7 @@ impl<C> LogNode<C> {
         let mut state = self.feed.state();
         let contents = state.contents(now);
         let part_bytes = plan.batch_bytes.min(MAX_PART_BYTES);
-        if let Some(revocations) = state.revocations() {
+        if let Some(revocations) = &mut state.copies {
             let copies = revocations.take_due(part_bytes, now, &mut random);
             if !copies.is_empty() {
                 return Some(copies);

@@ -73,7 +73,7 @@ impl<C> LogNode<C> {
         let mut state = self.feed.state();
         let contents = state.contents(now);
         state.checkpoints.handle_first(bounds.first, is_last_check, &contents);
-        if is_last_check && let Some(revocations) = state.revocations() {
+        if is_last_check && let Some(revocations) = &mut state.copies {
             revocations.request_check();
         }
     }

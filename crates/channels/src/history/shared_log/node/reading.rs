@@ -2,9 +2,9 @@
 //! node's [`Readiness`](super::Readiness).
 
 use super::{ClusterView, LogNode};
+use crate::access::Removal;
 use crate::delivery::Broadcast;
 use crate::history::moment::Moment;
-use crate::history::revocations::RevocationKey;
 use crate::history::shared_log::broker::{LogBounds, LogEntry};
 use crate::history::shared_log::reader::{Loss, ReadStep};
 
@@ -20,8 +20,8 @@ pub(crate) enum ReadAnswer {
 /// The work that is left to the caller after a [`ReadAnswer`].
 #[derive(Debug, Default)]
 pub(crate) struct ReadOutcome {
-    /// The new revocations whose clients the node must remove, before its workers deliver the new messages.
-    pub(crate) removals: Vec<RevocationKey>,
+    /// The logouts and kicks for new revocations, which the node must make before its workers deliver the new messages.
+    pub(crate) removals: Vec<Removal>,
     /// Whether to call [`LogNode::poll_upkeep`] now, even if its wait is not over.
     pub(crate) is_upkeep_due: bool,
 }

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use super::{ClusterView, LogNode};
 use crate::history::moment::Moment;
+use crate::history::shared_log::copies::RevocationCopies;
 use crate::history::shared_log::last_check::LastCheck;
 
 /// How long an outage may have lasted while a node that shuts down still waits to check the log. The broker may have
@@ -91,7 +92,7 @@ impl<C> LogNode<C> {
         let mut state = self.feed.state();
         let contents = state.contents(now);
         let is_writing = state.checkpoints.is_writing(&contents, now.instant)
-            || state.revocations().is_some_and(|revocations| revocations.is_writing());
+            || state.copies.as_ref().is_some_and(RevocationCopies::is_writing);
         drop(state);
         // If messages are left after the flush, the broker has already been silent for too long.
         let may_report = self.outbox.lock().unconfirmed() == 0;
@@ -99,7 +100,7 @@ impl<C> LogNode<C> {
     }
 
     fn revocation_count(&self) -> usize {
-        self.feed.revocations().map_or(0, |revocations| revocations.count())
+        self.feed.state().copies.as_ref().map_or(0, RevocationCopies::count)
     }
 
     /// The number of revocations that the node has not found in the broker's present log. When it reads the log again,
@@ -108,8 +109,8 @@ impl<C> LogNode<C> {
         if self.shutdown.check().is_some_and(LastCheck::has_found_other_log) {
             return self.revocation_count();
         }
-        let first = self.feed.state().checkpoints.first_offset();
-        self.feed.revocations().map_or(0, |revocations| revocations.count_before(first))
+        let state = self.feed.state();
+        state.copies.as_ref().map_or(0, |copies| copies.count_before(state.checkpoints.first_offset()))
     }
 }
 

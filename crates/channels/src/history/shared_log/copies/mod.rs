@@ -1,40 +1,25 @@
-//! A *revocation* makes the tokens of a user invalid that were issued before a certain time.
+//! Records where the shared log has a copy of each [revocation](crate::access), and writes back those that it loses.
 //!
-//! This is the map of the revocations that a node knows. A history may forget messages, because its clients then get a
-//! gap. But a forgotten revocation lets somebody in, so only its age removes it from this map, and even then it
-//! remains in a [summary](expired). The map holds each summary like one more revocation, which never expires.
+//! A history may forget messages, because its clients then get a gap. But a forgotten revocation lets somebody in, so
+//! the log keeps each one until it has the cutoff that replaces it. The stored summaries count like revocations here.
 //!
-//! The shared log brings revocations to the other nodes. The map records where the log has each one, and the node
-//! writes back those that the log has lost. No logout follows such a message, because the user may have logged in with
-//! a new token. Instead, a node logs the user out itself if the revocation is new to it and covers a token that it has
-//! accepted. A revocation for one topic takes the same way, with a kick in place of the logout. This folder does no IO.
+//! No logout follows a revocation that is written back, because the user may have logged in with a new token. Instead,
+//! a node logs the user out itself if the revocation is new to it and covers a token that it has accepted. This folder
+//! does no IO.
 
-mod decision;
 mod message;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use wingbeat_base::error_throttled;
-use wingbeat_phoenix::Topic;
+use parking_lot::MutexGuard;
 
-pub(crate) use self::decision::TokenVerdict;
 pub(crate) use self::message::RevocationBroadcast;
-use super::moment::Moment;
-use super::shared_log::entry::LogMessage;
-use crate::access::accepted::AcceptedTokens;
-use crate::access::expired::{ExpiredRevocations, SUMMARIES};
-pub(crate) use crate::access::{Revocation, RevocationKey};
-
-/// The API refuses further revocations once they take this many bytes.
-pub(super) const MAX_REVOCATION_BYTES: usize = 24 << 20;
-
-/// At this size, further keys go straight into the summaries. Only a writer that bypasses the API's limit can reach it.
-const MAX_MAP_BYTES: usize = 3 * MAX_REVOCATION_BYTES;
-
-/// The size of a revocation without its key, in bytes. It is enough for the map and for a checkpoint.
-const ITEM_BYTES: usize = 176;
+use super::entry::LogMessage;
+use crate::access::{Access, LateRemoval, Revocation, RevocationKey, RevocationSpace, Revocations};
+use crate::history::moment::Moment;
 
 /// How long the node waits to read back a revocation that it has sent, before it sends it again.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
@@ -46,22 +31,15 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// would otherwise carry nothing else.
 const BYTES_PER_SECOND: usize = 64 << 10;
 
-/// The latest revocation of each key; see the [module](self).
-#[derive(Debug, Default)]
-pub(crate) struct Revocations {
-    /// How long a revocation stays in force.
-    lasting: Duration,
+/// The copies of all revocations that the node knows; see the [module](self).
+#[derive(Debug)]
+pub(crate) struct RevocationCopies {
+    access: Arc<Access>,
     /// Ordered, so that a checkpoint can continue after a key while the map changes.
     by_key: BTreeMap<RevocationKey, KnownRevocation>,
     bytes: usize,
-    expired: ExpiredRevocations,
-    /// The key under which `by_key` has each summary of `expired`.
-    summary_keys: [Option<RevocationKey>; SUMMARIES],
-    /// Whether the API of this node has been asked to revoke a token.
-    is_expecting: bool,
-    accepted: AcceptedTokens,
-    /// The keys for which this node must make a logout or a kick.
-    removals: Vec<RevocationKey>,
+    /// The keys under which `by_key` has summaries.
+    summary_keys: Vec<RevocationKey>,
     /// No revocation has its newest copy in the log before this offset.
     oldest_offset: Option<u64>,
     /// The `oldest_offset` for which a renewal was requested, unless the map may have changed since.
@@ -71,8 +49,8 @@ pub(crate) struct Revocations {
     /// The keys that were due at the last pass over the map, and are not taken yet. A long write-back needs only one
     /// pass.
     backlog: VecDeque<RevocationKey>,
-    /// When `expire` next passes over the map; `None` means at its next call.
-    expire_at: Option<Instant>,
+    /// When `fit` next does its work; `None` means at its next call.
+    fit_at: Option<Instant>,
     /// When `check_log` next passes over the map; `None` means at its next call.
     check_at: Option<Instant>,
 }
@@ -80,7 +58,7 @@ pub(crate) struct Revocations {
 #[derive(Debug)]
 struct KnownRevocation {
     revocation: Revocation,
-    /// The [`size`] of the revocation. Logins wait for each pass over the map, so a pass must not compute it again.
+    /// The size of the revocation. The histories wait for each pass over the map, so a pass must not compute it again.
     bytes: usize,
     /// A node that reads the log from this offset learns of the revocation. 0 if there is no such offset.
     offset: u64,
@@ -97,61 +75,58 @@ pub(crate) enum RevocationSource {
     Message(u64),
     /// A checkpoint that began at this offset.
     Checkpoint(u64),
+    /// The state file of the time before the node had a broker.
+    #[cfg_attr(not(feature = "state-file"), expect(dead_code))]
+    StateFile,
 }
 
-impl Revocations {
-    pub(super) fn new(lasting: Duration) -> Self {
-        Self { lasting, ..Self::default() }
+impl RevocationCopies {
+    pub(in crate::history) fn new(access: Arc<Access>) -> Self {
+        Self {
+            access,
+            by_key: BTreeMap::new(),
+            bytes: 0,
+            summary_keys: Vec::new(),
+            oldest_offset: None,
+            renewing: None,
+            next_due: None,
+            backlog: VecDeque::new(),
+            fit_at: None,
+            check_at: None,
+        }
     }
 
-    pub(super) fn lasting(&self) -> Duration {
-        self.lasting
+    /// Locks the revocations themselves.
+    pub(in crate::history) fn revocations(&self) -> MutexGuard<'_, Revocations> {
+        self.access.revocations().expect("only a node with revocations has copies of them")
     }
 
-    pub(super) fn bytes(&self) -> usize {
+    pub(in crate::history) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    pub(super) fn count(&self) -> usize {
+    pub(in crate::history) fn count(&self) -> usize {
         self.by_key.len()
     }
 
-    /// Whether any token is revoked, or is about to be.
-    pub(super) fn is_in_use(&self) -> bool {
-        self.is_expecting || !self.by_key.is_empty()
-    }
-
-    /// This node is about to send a revocation.
-    pub(super) fn expect_revocation(&mut self) {
-        self.is_expecting = true;
-    }
-
     /// The number of revocations of which the node has read no copy at the offset `first` or later.
-    pub(super) fn count_before(&self, first: u64) -> usize {
+    pub(in crate::history) fn count_before(&self, first: u64) -> usize {
         self.by_key.values().filter(|known| known.offset < first).count()
     }
 
-    /// Whether revocations with these keys need no further space, or fit into `max_bytes`. The summaries do not count,
-    /// because they never free their space.
-    pub(super) fn has_space(&self, keys: &[RevocationKey], max_bytes: usize) -> bool {
-        let new_keys = keys.iter().filter(|key| !self.by_key.contains_key(key));
-        let summary_bytes: usize = self.summary_keys.iter().flatten().map(size).sum();
-        new_keys.map(size).sum::<usize>() <= max_bytes.saturating_sub(self.bytes - summary_bytes)
-    }
-
     /// The log must keep its entries from this offset on, or it loses a revocation.
-    pub(super) fn oldest_offset(&self) -> Option<u64> {
+    pub(in crate::history) fn oldest_offset(&self) -> Option<u64> {
         self.oldest_offset
     }
 
     /// Whether a revocation may still have to be written back, or read back.
-    pub(super) fn is_writing(&self) -> bool {
+    pub(in crate::history) fn is_writing(&self) -> bool {
         let awaits_check = self.check_at.is_none() && !self.by_key.is_empty();
         awaits_check || self.by_key.values().any(|known| known.due_at.is_some())
     }
 
     /// The revocations in the order of their keys, beginning after `key` if that is given.
-    pub(super) fn after(
+    pub(in crate::history) fn after(
         &self,
         key: Option<&RevocationKey>,
     ) -> impl Iterator<Item = (&RevocationKey, Revocation)> + use<'_> {
@@ -159,57 +134,88 @@ impl Revocations {
         self.by_key.range(range).map(|(key, known)| (key, known.revocation))
     }
 
-    /// Adds a revocation. Of two revocations of one key, the later one counts.
-    pub(super) fn merge(&mut self, key: &RevocationKey, revocation: Revocation, source: RevocationSource, now: Moment) {
-        if key.is_summary() || !self.is_in_force(revocation, now.wall) {
-            return self.merge_expired(key, revocation, source, now.instant);
-        }
-        if !self.has_space(std::slice::from_ref(key), MAX_MAP_BYTES) {
-            error_throttled!(
-                id = key.user.as_str(),
-                topic = key.topic.as_deref(),
-                "a revocation expires early: expected at most {MAX_MAP_BYTES} bytes of them"
-            );
-            return self.merge_expired(key, revocation, source, now.instant);
-        }
-        if self.by_key.get(key).is_none_or(|known| known.revocation < revocation) {
-            self.replace(key, revocation, source, now.instant);
+    /// Passes a revocation or a summary to [`Access`], and records its copy. The node's own revocation is sent again
+    /// unless the node reads it back in time.
+    pub(in crate::history) fn merge(
+        &mut self,
+        key: &RevocationKey,
+        revocation: Revocation,
+        source: RevocationSource,
+        now: Moment,
+    ) {
+        let is_own = matches!(source, RevocationSource::Confirmation);
+        let removal = if is_own { LateRemoval::Never } else { LateRemoval::IfAccepted };
+        self.follow_evictions(now.instant);
+        let is_new = self.revocations().add(key, revocation, removal, now.wall);
+        if is_new && key.is_summary() {
+            self.follow_summaries(Some(source.offset()), now.instant);
+        } else if is_new {
+            self.insert(key.clone(), revocation, 0, is_own.then(|| now.instant + RETRY_AFTER));
         }
         self.note_copy(key, revocation, source);
     }
 
-    /// Adds an expired revocation, or a summary of such revocations.
-    fn merge_expired(&mut self, key: &RevocationKey, revocation: Revocation, source: RevocationSource, now: Instant) {
-        if let Some(index) = self.expired.add(key, revocation) {
-            let offset = match source {
-                RevocationSource::Message(offset) | RevocationSource::Checkpoint(offset) => offset,
-                RevocationSource::Confirmation => 0,
-            };
-            self.replace_summary(index, offset, now);
+    /// Evicts the old revocations that exceed `space`.
+    pub(in crate::history) fn fit(&mut self, space: RevocationSpace, now: Moment) {
+        if self.fit_at.is_none_or(|at| at <= now.instant) {
+            self.fit_at = Some(now.instant + SWEEP_INTERVAL);
+            self.renewing = None;
+            self.revocations().fit(space, now.wall);
         }
-        if key.is_summary() && self.by_key.get(key).is_some_and(|known| known.revocation == revocation) {
-            self.note_copy(key, revocation, source);
-        }
+        self.follow_evictions(now.instant);
     }
 
-    /// Puts a summary that has changed into the map, and makes it due. The log has what was added at `offset`, and must
-    /// keep that and the former summary until it has the new one.
-    fn replace_summary(&mut self, index: usize, mut offset: u64, now: Instant) {
-        let Some((key, revocation)) = self.expired.stored(index) else { return };
-        if let Some(former_key) = self.summary_keys[index].replace(key.clone())
-            && let Some(former) = self.by_key.remove(&former_key)
-        {
-            self.bytes -= former.bytes;
-            offset = offset.min(former.offset);
+    /// Forgets the copies of the revocations that were dropped. The log must keep them until it has the cutoff.
+    fn follow_evictions(&mut self, now: Instant) {
+        let Some(cutoff) = self.revocations().take_dropped() else { return };
+        let mut oldest_offset = None;
+        self.by_key.retain(|key, known| {
+            let is_kept = known.revocation > cutoff || key.is_summary();
+            if !is_kept {
+                self.bytes -= known.bytes;
+                oldest_offset = least(oldest_offset, Some(known.offset));
+            }
+            is_kept
+        });
+        self.follow_summaries(oldest_offset, now);
+    }
+
+    /// Replaces the summaries that have changed, and makes them due. The log has what was added to them at
+    /// `added_at`, and must keep that and the former summaries until it has the new ones.
+    fn follow_summaries(&mut self, added_at: Option<u64>, now: Instant) {
+        let summaries = self.revocations().summaries();
+        let mut offset = added_at;
+        for key in std::mem::take(&mut self.summary_keys) {
+            let is_current = |known: &KnownRevocation| summaries.contains(&(key.clone(), known.revocation));
+            if self.by_key.get(&key).is_some_and(|known| !is_current(known))
+                && let Some(former) = self.by_key.remove(&key)
+            {
+                self.bytes -= former.bytes;
+                offset = least(offset, Some(former.offset));
+            }
         }
-        let bytes = size(&key);
-        self.by_key.insert(key, KnownRevocation { revocation, bytes, offset, due_at: Some(now) });
-        self.bytes += bytes;
+
+        let offset = offset.unwrap_or(0);
+        for (key, revocation) in summaries {
+            match self.by_key.get_mut(&key) {
+                None => self.insert(key.clone(), revocation, offset, Some(now)),
+                Some(unwritten) if unwritten.due_at.is_some() => unwritten.offset = unwritten.offset.min(offset),
+                Some(_) => {}
+            }
+            self.summary_keys.push(key);
+        }
         self.renewing = None;
-        self.next_due = least(self.next_due, Some(now));
         if offset > 0 {
             self.oldest_offset = least(self.oldest_offset, Some(offset));
         }
+    }
+
+    fn insert(&mut self, key: RevocationKey, revocation: Revocation, offset: u64, due_at: Option<Instant>) {
+        let bytes = key.size();
+        if self.by_key.insert(key, KnownRevocation { revocation, bytes, offset, due_at }).is_none() {
+            self.bytes += bytes;
+        }
+        self.next_due = least(self.next_due, due_at);
     }
 
     /// Records where the log has a copy of a revocation whose key is in the map. Only the key's latest revocation counts.
@@ -225,36 +231,10 @@ impl Revocations {
                 self.oldest_offset = least(self.oldest_offset, Some(offset));
             }
         }
-        self.next_due = least(self.next_due, known.due_at);
-    }
-
-    /// Stores a revocation that is new to this node. Schedules the user's logout or kick if that is needed. The node's
-    /// own revocation is sent again unless the node reads it back in time.
-    fn replace(&mut self, key: &RevocationKey, revocation: Revocation, source: RevocationSource, now: Instant) {
-        let is_own = matches!(source, RevocationSource::Confirmation);
-        let bytes = size(key);
-        let known = KnownRevocation { revocation, bytes, offset: 0, due_at: is_own.then(|| now + RETRY_AFTER) };
-        if self.by_key.insert(key.clone(), known).is_none() {
-            self.bytes += bytes;
-        }
-        // The API sends a logout or a kick after each confirmation.
-        if !is_own && self.has_accepted(key, revocation) {
-            self.removals.push(key.clone());
-        }
-    }
-
-    /// The node delivers a logout from the log. If that follows a revocation of `user`, no second logout is needed.
-    pub(super) fn handle_logout(&mut self, user: &Topic) {
-        self.removals.pop_if(|last| last.user == *user && last.topic.is_none());
-    }
-
-    /// The keys whose clients this node must remove, because it has learnt of their revocations without a logout.
-    pub(super) fn take_removals(&mut self) -> Vec<RevocationKey> {
-        std::mem::take(&mut self.removals)
     }
 
     /// The node reads the log from the start, and so finds out again which revocations the log has.
-    pub(super) fn handle_restart(&mut self) {
+    pub(in crate::history) fn handle_restart(&mut self) {
         for known in self.by_key.values_mut() {
             known.offset = 0;
             known.due_at = None;
@@ -264,48 +244,21 @@ impl Revocations {
     }
 
     /// Makes the next call of [`check_log`](Self::check_log) look at all revocations.
-    pub(super) fn request_check(&mut self) {
+    pub(in crate::history) fn request_check(&mut self) {
         self.check_at = None;
     }
 
     /// The oldest copy must be renewed. Requests a check, unless it would only find the same copy again.
-    pub(super) fn request_renewal(&mut self) {
+    pub(in crate::history) fn request_renewal(&mut self) {
         if self.renewing != self.oldest_offset {
             self.renewing = self.oldest_offset;
             self.request_check();
         }
     }
 
-    /// Moves the revocations that are too old into the summaries.
-    pub(super) fn expire(&mut self, now: Moment) {
-        if self.expire_at.is_none_or(|at| at <= now.instant) {
-            self.expire_at = Some(now.instant + SWEEP_INTERVAL);
-            self.renewing = None;
-            // Logins wait for this pass, so it only compares integers.
-            let oldest = Revocation::oldest_in_force(self.lasting, now.wall);
-            // For each summary that changes, the offset from which the log has the revocations that it gains.
-            let mut changed = [None; SUMMARIES];
-            self.by_key.retain(|key, known| {
-                if known.revocation >= oldest || key.is_summary() {
-                    return true;
-                }
-                self.bytes -= known.bytes;
-                if let Some(index) = self.expired.add(key, known.revocation) {
-                    changed[index] = least(changed[index], Some(known.offset));
-                }
-                false
-            });
-            for (index, offset) in changed.into_iter().enumerate() {
-                if let Some(offset) = offset {
-                    self.replace_summary(index, offset, now.instant);
-                }
-            }
-        }
-    }
-
     /// Finds the revocations that must be written back: the log, which begins at the offset `first`, has lost them, or
     /// their last copy lies before the offset `covered`.
-    pub(super) fn check_log(&mut self, first: u64, covered: u64, now: Instant) {
+    pub(in crate::history) fn check_log(&mut self, first: u64, covered: u64, now: Instant) {
         if self.check_at.is_some_and(|at| now < at) {
             return;
         }
@@ -327,7 +280,12 @@ impl Revocations {
 
     /// The next revocations to write back, with up to `max_bytes` unless there is only one. All nodes notice a loss at
     /// the same time. Each begins at a random key and skips what it reads meanwhile, so they share the work.
-    pub(super) fn take_due(&mut self, max_bytes: usize, now: Moment, random: impl FnOnce() -> u64) -> Vec<LogMessage> {
+    pub(in crate::history) fn take_due(
+        &mut self,
+        max_bytes: usize,
+        now: Moment,
+        random: impl FnOnce() -> u64,
+    ) -> Vec<LogMessage> {
         let mut messages = Vec::new();
         if self.next_due.is_none_or(|at| now.instant < at) {
             return messages;
@@ -336,7 +294,7 @@ impl Revocations {
         self.backlog.rotate_left(random() as usize % self.backlog.len().max(1));
 
         let mut bytes = 0;
-        while self.backlog.front().is_some_and(|key| messages.is_empty() || bytes + size(key) <= max_bytes)
+        while self.backlog.front().is_some_and(|key| messages.is_empty() || bytes + key.size() <= max_bytes)
             && let Some(key) = self.backlog.pop_front()
         {
             if let Some(known) = self.by_key.get_mut(&key).filter(|known| known.is_due(now.instant)) {
@@ -374,8 +332,14 @@ impl KnownRevocation {
     }
 }
 
-fn size(key: &RevocationKey) -> usize {
-    ITEM_BYTES + key.stored_bytes()
+impl RevocationSource {
+    /// The offset from which the log has the revocation; 0 if there is none.
+    fn offset(self) -> u64 {
+        match self {
+            Self::Message(offset) | Self::Checkpoint(offset) => offset,
+            Self::Confirmation | Self::StateFile => 0,
+        }
+    }
 }
 
 /// The smaller of two optional values. Unlike `Option::min`, this prefers any value to `None`.
@@ -388,8 +352,9 @@ mod tests {
     use std::time::SystemTime;
 
     use super::RevocationSource::{Checkpoint, Confirmation, Message};
-    use super::TokenVerdict::{Expired, Revoked, Valid};
     use super::*;
+    use crate::access::TokenFacts;
+    use crate::access::TokenVerdict::{Expired, Revoked, Valid};
 
     fn time(seconds: u64) -> SystemTime {
         SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)
@@ -403,82 +368,58 @@ mod tests {
         Revocation::at(time(seconds))
     }
 
-    /// A map whose revocations last 100 s, and the moment 50 s after 1970.
-    fn map() -> (Revocations, Moment) {
-        (Revocations::new(Duration::from_secs(100)), Moment { instant: Instant::now(), wall: time(50) })
+    /// A map whose revocations are recent for 100 s, and the moment 50 s after 1970.
+    fn map() -> (RevocationCopies, Moment) {
+        let access = Arc::new(Access::new());
+        access.keep_revocations(Duration::from_secs(100));
+        (RevocationCopies::new(access), Moment { instant: Instant::now(), wall: time(50) })
     }
 
     #[test]
-    fn the_later_revocation_counts_and_lasts_from_its_own_time() {
+    fn the_later_revocation_counts() {
         let (mut map, now) = map();
         for (offset, seconds) in [(1, 10), (2, 30), (3, 20)] {
             map.merge(&key("ada"), at(seconds), Message(offset), now);
         }
-        assert_eq!(
-            [None, Some(29), Some(30)].map(|iat| map.accept("ada", iat.map(time), now.wall)),
-            [Revoked, Revoked, Valid]
-        );
-        assert_eq!([130, 131].map(|seconds| map.accept("ada", Some(time(29)), time(seconds))), [Revoked, Expired]);
-        assert_eq!(map.take_due(1_000, now, || 0), []);
-        assert_eq!(["ada", "bob"].map(|id| map.has_space(&[key(id)], map.bytes())), [true, false]);
-        map.expire(Moment { wall: time(131), ..now });
-        assert!(map.has_space(&[key("bob")], 179));
-    }
-
-    #[test]
-    fn a_revocation_stays_to_the_end_of_its_time_and_several_keys_need_space_together() {
-        let (mut map, now) = map();
-        map.merge(&key("ada"), at(30), Message(1), now);
-        map.expire(Moment { wall: time(130), ..now });
+        let verdicts = [29, 30].map(|iat| map.revocations().accept(&TokenFacts::at("ada", Some(time(iat))), now.wall));
+        assert_eq!(verdicts, [Revoked, Valid]);
+        assert!(map.after(None).eq([(&key("ada"), at(30))]));
         assert_eq!(map.bytes(), 179);
-        assert_eq!(map.accept("ada", None, time(130)), Revoked);
-        assert_eq!(
-            [536, 537].map(|max_bytes| map.has_space(&["ada", "bob", "eve"].map(key), max_bytes)),
-            [false, true]
-        );
+        assert_eq!(map.take_due(1_000, now, || 0), []);
     }
 
     #[test]
-    fn the_log_keeps_an_expired_revocation_until_it_has_the_summary_and_then_keeps_that() {
+    fn the_log_keeps_an_evicted_revocation_until_it_has_the_whole_cutoff_and_then_keeps_that() {
         let (mut map, now) = map();
         map.merge(&key("ada"), at(30), Message(5), now);
         let later = Moment { wall: time(131), ..now };
-        map.expire(later);
-        map.check_log(1, 0, later.instant);
-        assert_eq!(map.oldest_offset(), Some(5));
-        let (summary, newest) = map.after(None).map(|(key, newest)| (key.clone(), newest)).next().unwrap();
-        let message = newest.to_message(&summary, later.wall).unwrap();
-        assert_eq!(map.take_due(1_000, later, || 0), std::slice::from_ref(&message));
+        map.fit(RevocationSpace { all_bytes: 1_000, old_bytes: 0 }, later);
+        let summaries = map.revocations().summaries();
+        assert_eq!(map.take_due(usize::MAX, later, || 0).len(), summaries.len());
+        for (summary, cutoff) in &summaries {
+            map.request_check();
+            map.check_log(1, 0, later.instant);
+            assert_eq!(map.oldest_offset(), Some(5));
+            map.merge(summary, *cutoff, Message(9), later);
+        }
 
-        map.merge(&summary, newest, Message(9), later);
         map.merge(&key("ada"), at(30), Message(10), later);
         map.request_check();
         map.check_log(1, 0, later.instant);
         assert_eq!(map.oldest_offset(), Some(9));
+        assert_eq!(map.count(), summaries.len());
         assert!(!map.is_writing());
         map.request_check();
         map.check_log(10, 0, later.instant);
-        assert_eq!(map.take_due(1_000, later, || 0), [message]);
+        assert_eq!(map.take_due(usize::MAX, later, || 0).len(), summaries.len());
 
-        // A new node may have a longer `lasting`, and may find only the summary or only the revocation.
-        for (lasting, key) in [(100, &summary), (1_000, &summary), (100, &key("ada"))] {
-            let mut new = Revocations::new(Duration::from_secs(lasting));
-            new.merge(key, newest, Checkpoint(20), later);
-            assert_eq!([29, 30].map(|iat| new.accept("ada", Some(time(iat)), later.wall)), [Expired, Valid]);
-        }
-    }
-
-    #[test]
-    fn only_news_that_covers_an_accepted_token_and_has_no_logout_causes_one() {
-        let (mut map, now) = map();
-        for (id, issued_at) in [("thief", 10), ("returned", 40), ("logged out", 10)] {
-            assert_eq!(map.accept(id, Some(time(issued_at)), now.wall), Valid);
-        }
-        for id in ["thief", "thief", "returned", "away", "logged out"] {
-            map.merge(&key(id), at(30), Message(1), now);
-        }
-        map.handle_logout(&"logged out".into());
-        assert_eq!(map.take_removals(), [key("thief")]);
+        // A node that finds only a part of the cutoff enforces it, and writes the rest.
+        let (mut new, _) = self::map();
+        new.merge(&summaries[3].0, at(30), Message(20), later);
+        let verdicts =
+            [29, 30].map(|iat| new.revocations().accept(&TokenFacts::at("ada", Some(time(iat))), later.wall));
+        assert_eq!(verdicts, [Expired, Valid]);
+        assert_eq!(new.take_due(usize::MAX, later, || 0).len(), summaries.len() - 1);
     }
 
     #[test]
