@@ -37,6 +37,8 @@ mod sentence;
 pub mod setting;
 #[cfg(feature = "runtime")]
 pub mod text;
+#[cfg(feature = "runtime")]
+mod wall_clock;
 
 #[cfg(feature = "runtime")]
 pub use expiry_time::ExpiryTime;
@@ -48,3 +50,5 @@ pub use outage_causes::OutageCauses;
 pub use random::{random_bytes, random_fraction, random_u64};
 pub use seeded_random::SeededRandom;
 pub use sentence::Sentence;
+#[cfg(feature = "runtime")]
+pub use wall_clock::{follow_tokio_clock, wall_time};

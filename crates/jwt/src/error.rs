@@ -5,7 +5,7 @@ use std::time::Duration;
 use wingbeat_channels::Refusal;
 use wingbeat_channels::token::TokenError;
 
-/// The error for a secret, key or URL that can't be used. Its message says what was expected.
+/// The error for a secret, key, URL or set of claims that can't be used. Its message says what was expected.
 #[derive(Clone, thiserror::Error)]
 #[error("{0}")]
 pub struct SetupError(pub(crate) String);

@@ -15,7 +15,7 @@
 //! ```
 //!
 //! Create one [`Verifier`] on startup and store it in the endpoint's state. For a complete server, see
-//! `docs/guide/login.md` in the repository.
+//! `docs/guide/login.md` in the repository. To issue tokens yourself, use [`sign`].
 //!
 //! # Internals
 //!
@@ -41,14 +41,17 @@ mod pem;
 #[cfg(feature = "jwks")]
 mod provider;
 mod published;
+mod sign;
 mod signature;
 mod times;
 mod token;
+mod validity;
 mod verifier;
 
 pub use error::{SetupError, VerifyError};
 #[cfg(feature = "jwks")]
 pub use provider::Jwks;
+pub use sign::sign;
 pub use verifier::{Verified, Verifier};
 #[cfg(feature = "jwks")]
 #[doc(no_inline)]

@@ -1,4 +1,4 @@
-//! Checks the claims `exp` and `nbf` (RFC 7519 §4.1.4, §4.1.5). `iat` is not checked.
+//! Checks the claims `exp` and `nbf` (RFC 7519 §4.1.4, §4.1.5). No token is rejected for its `iat`.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

@@ -7,9 +7,9 @@ use std::time::{Duration, SystemTime};
 
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
-use wingbeat_base::LogThrottles;
 use wingbeat_base::escaped::Escaped;
-use wingbeat_channels::token::MAX_TOKEN_BYTES;
+use wingbeat_base::{LogThrottles, wall_time};
+use wingbeat_channels::token::{MAX_TOKEN_BYTES, Validity};
 use wingbeat_phoenix::PayloadError;
 use wingbeat_phoenix::hooks::from_json;
 
@@ -21,6 +21,7 @@ use crate::pem;
 #[cfg(feature = "jwks")]
 use crate::provider::{Jwks, Provider};
 use crate::token::{UnverifiedToken, WithoutKid};
+use crate::validity;
 
 /// Verifies JSON Web Tokens.
 ///
@@ -56,6 +57,10 @@ pub struct Verifier {
 }
 
 /// The claims of a valid token, and its expiry.
+///
+/// Pass it to `ConnectInfo::login`, which reads its [`Validity`] from `iat`, `exp` and `sid`. An `iat` that is more
+/// than 60 s in the future counts as missing, and so does a `sid` that is neither a string of 1 to 255 bytes nor an
+/// unsigned integer.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Verified<T> {
@@ -63,6 +68,13 @@ pub struct Verified<T> {
     pub claims: T,
     /// The time from which the verifier rejects the token: `exp` plus the [leeway](Verifier::with_leeway).
     pub expires_at: SystemTime,
+    validity: Validity,
+}
+
+impl<T> AsRef<Validity> for Verified<T> {
+    fn as_ref(&self) -> &Validity {
+        &self.validity
+    }
 }
 
 impl Verifier {
@@ -245,13 +257,13 @@ impl Verifier {
         };
         let json = token.parts.claims_json().unwrap_or_default();
         let checked = signed.and_then(|()| self.check_claims(&token).inspect_err(|_| show(json)));
-        let Verified { expires_at, .. } =
+        let Verified { expires_at, validity, .. } =
             checked.map_err(|cause| other_service::explain(cause, &token, &self.expected))?;
         // The error keeps only an outline, because the errors of serde quote the values of claims, which are personal
         // data.
         let claims = from_json(json);
         let claims = claims.map_err(|error| Cause::Claims(PayloadError::Json(error).outline()))?;
-        Ok(Verified { claims, expires_at })
+        Ok(Verified { claims, expires_at, validity })
     }
 
     /// Checks that a key of the provider has signed the token.
@@ -272,7 +284,9 @@ impl Verifier {
 
     fn check_claims(&self, token: &UnverifiedToken<'_>) -> Result<Verified<Map<String, Value>>, Cause> {
         let claims = token.parts.claims().ok_or_else(|| Cause::Claims("expected a JSON object".to_owned()))?;
-        Ok(Verified { expires_at: expires_at(self, &claims)?, claims })
+        let now = wall_time();
+        let expires_at = self.expected.check(&claims, now)?;
+        Ok(Verified { validity: validity::read(&claims, expires_at, now), expires_at, claims })
     }
 
     fn log(&self, cause: &Cause) {
@@ -320,7 +334,7 @@ pub fn verify_now(verifier: &Verifier, token: &str) -> Result<Verified<Map<Strin
 /// # Errors
 /// Returns an error if they are not valid at this time.
 pub fn expires_at(verifier: &Verifier, claims: &Map<String, Value>) -> Result<SystemTime, Cause> {
-    verifier.expected.check(claims, SystemTime::now())
+    verifier.expected.check(claims, wall_time())
 }
 
 /// Prints no part of a key.
@@ -331,6 +345,10 @@ impl fmt::Debug for Verifier {
 }
 
 fn secret_key(secret: &[u8]) -> Result<Key, SetupError> {
+    check_secret(secret).map(|()| Key::secret(secret))
+}
+
+pub(crate) fn check_secret(secret: &[u8]) -> Result<(), SetupError> {
     if secret.len() < MIN_SECRET_BYTES {
         let bytes = secret.len();
         return Err(SetupError(format!("expected a secret of at least {MIN_SECRET_BYTES} bytes, found {bytes}")));
@@ -338,5 +356,5 @@ fn secret_key(secret: &[u8]) -> Result<Key, SetupError> {
     if wingbeat_base::pem::text(secret).contains("-----BEGIN") {
         return Err(SetupError("expected a secret, found PEM; use Verifier::from_pem".to_owned()));
     }
-    Ok(Key::secret(secret))
+    Ok(())
 }

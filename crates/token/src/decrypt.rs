@@ -54,7 +54,7 @@ impl Tokens {
         verify_age(self.decrypt_payload(salt, token.into())?, options)?.into_data()
     }
 
-    /// Like [`decrypt_with`](Self::decrypt_with), but also returns the token's signing time and expiry time.
+    /// Like [`decrypt_with`](Self::decrypt_with), but also returns the token's signing time, expiry time and session.
     ///
     /// # Errors
     /// Returns the same errors as [`decrypt`](Self::decrypt).

@@ -1,13 +1,11 @@
 //! Encrypts tokens: `XCP.` and the base64 of nonce, tag and ciphertext. Phoenix.Token decrypts them, too, so the format
 //! is fixed. Each token needs a new nonce.
 
-use std::time::SystemTime;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use chacha20poly1305::{AeadInOut as _, KeyInit as _, XChaCha20Poly1305};
 use serde::Serialize;
-use wingbeat_base::random_bytes;
+use wingbeat_base::{random_bytes, wall_time};
 
 use super::payload::TokenPayload;
 use super::{SignError, SignOptions, Tokens, fits};
@@ -40,17 +38,17 @@ impl Tokens {
         self.encrypt_with(salt, data, SignOptions::DEFAULT)
     }
 
-    /// Like [`encrypt`](Self::encrypt), but lets you set the maximum age and signing time.
+    /// Like [`encrypt`](Self::encrypt), but lets you set the maximum age, session and signing time.
     ///
     /// # Errors
-    /// Returns the same errors as [`encrypt`](Self::encrypt).
+    /// Returns the same errors as [`encrypt`](Self::encrypt), or [`SignError::SessionBytes`].
     pub fn encrypt_with<T: Serialize + ?Sized>(
         &self,
         salt: &str,
         data: &T,
         options: SignOptions,
     ) -> Result<String, SignError> {
-        let payload = TokenPayload::new(data, options, SystemTime::now())?.encode();
+        let payload = TokenPayload::new(data, options, wall_time())?.encode();
         self.encrypt_payload(salt, payload, random_bytes())
     }
 

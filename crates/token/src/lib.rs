@@ -28,6 +28,7 @@ mod keys;
 mod payload;
 mod sign;
 mod terms;
+mod validity;
 mod verify;
 
 #[cfg(test)]
@@ -39,6 +40,7 @@ use std::time::Duration;
 
 pub use keys::{KeyDigest, KeyOptions};
 pub use sign::{SignError, SignOptions};
+pub use validity::Validity;
 pub use verify::{Dated, TokenError, VerifyOptions};
 
 use keys::TokenKeys;

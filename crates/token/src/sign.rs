@@ -5,28 +5,41 @@ use std::time::SystemTime;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::Serialize;
+use wingbeat_base::wall_time;
 
 use super::payload::TokenPayload;
+use super::validity::{MAX_SESSION_BYTES, SessionId};
 use super::verify::Algorithm;
 use super::{DEFAULT_MAX_AGE, MAX_TOKEN_BYTES, MaxAge, Tokens};
 use crate::etf::MAX_DEPTH;
 
-/// Options for a new token: its maximum age and its signing time.
+/// Options for a new token: its maximum age, its session and its signing time.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct SignOptions {
     pub(crate) max_age: MaxAge,
     pub(crate) signed_at: Option<SystemTime>,
+    /// The error is the length of an unusable ID, which signing reports.
+    pub(crate) session: Option<Result<SessionId, usize>>,
 }
 
 impl SignOptions {
     /// The default options, which make a token valid for one day from now.
-    pub const DEFAULT: Self = Self { max_age: DEFAULT_MAX_AGE, signed_at: None };
+    pub const DEFAULT: Self = Self { max_age: DEFAULT_MAX_AGE, signed_at: None, session: None };
 
     /// Sets how long the token is valid. Default: one day. The verifier can override this limit.
     #[must_use]
     pub fn with_max_age(self, max_age: impl Into<MaxAge>) -> Self {
         Self { max_age: max_age.into(), ..self }
+    }
+
+    /// Sets the session that the token belongs to, so that a logout can revoke only this session. Default: none.
+    ///
+    /// Use a random value from each login, 1 to 255 bytes long. The client can read it in a signed token, so never use
+    /// a secret, such as the value of a session cookie. Phoenix.Token ignores the session.
+    #[must_use]
+    pub fn with_session(self, session: &str) -> Self {
+        Self { session: Some(SessionId::new(session)), ..self }
     }
 
     /// Sets when the token was signed, in whole milliseconds. Default: now.
@@ -58,6 +71,9 @@ pub enum SignError {
     /// Encryption requires 32-byte keys, but the key options specify a different length. The value is that length.
     #[error("keys are {0} bytes long, encryption takes 32")]
     KeyBytes(usize),
+    /// The [session](SignOptions::with_session) ID is empty or longer than 255 bytes. The value is its length.
+    #[error("session ID is {0} bytes long, 1 to {MAX_SESSION_BYTES} are allowed")]
+    SessionBytes(usize),
 }
 
 wingbeat_base::debug_as_sentence!(SignError);
@@ -86,7 +102,7 @@ impl Tokens {
         self.sign_with(salt, data, SignOptions::DEFAULT)
     }
 
-    /// Like [`sign`](Self::sign), but lets you set the maximum age and signing time.
+    /// Like [`sign`](Self::sign), but lets you set the maximum age, session and signing time.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -98,14 +114,14 @@ impl Tokens {
     /// ```
     ///
     /// # Errors
-    /// Returns the same errors as [`sign`](Self::sign).
+    /// Returns the same errors as [`sign`](Self::sign), or [`SignError::SessionBytes`].
     pub fn sign_with<T: Serialize + ?Sized>(
         &self,
         salt: &str,
         data: &T,
         options: SignOptions,
     ) -> Result<String, SignError> {
-        self.sign_payload(salt, &TokenPayload::new(data, options, SystemTime::now())?.encode())
+        self.sign_payload(salt, &TokenPayload::new(data, options, wall_time())?.encode())
     }
 
     pub(super) fn sign_payload(&self, salt: &str, payload: &[u8]) -> Result<String, SignError> {

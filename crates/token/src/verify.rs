@@ -10,9 +10,10 @@ use hmac::{Hmac, KeyInit, Mac};
 use serde::de::DeserializeOwned;
 use sha2::{Sha256, Sha384, Sha512};
 use subtle::ConstantTimeEq;
-use wingbeat_base::LogThrottle;
+use wingbeat_base::{LogThrottle, wall_time};
 
 use super::payload::{TokenPayload, millis, time};
+use super::validity::{SessionId, Validity};
 use super::{MAX_TOKEN_BYTES, MaxAge, Tokens};
 use crate::etf::{Term, from_term};
 
@@ -90,6 +91,8 @@ pub enum TokenError {
 }
 
 /// A token's data, together with its signing time and expiry time.
+///
+/// Pass it to `ConnectInfo::login`, which reads its [`Validity`]. Changing the fields doesn't change that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Dated<T> {
@@ -101,6 +104,13 @@ pub struct Dated<T> {
     ///
     /// This is `None` if the token never expires, or if the time is too far in the future for the system clock.
     pub expires_at: Option<SystemTime>,
+    validity: Validity,
+}
+
+impl<T> AsRef<Validity> for Dated<T> {
+    fn as_ref(&self) -> &Validity {
+        &self.validity
+    }
 }
 
 impl Tokens {
@@ -142,7 +152,7 @@ impl Tokens {
         verify_age(self.verify_payload(salt, token.into())?, options)?.into_data()
     }
 
-    /// Like [`verify_with`](Self::verify_with), but also returns the token's signing time and expiry time.
+    /// Like [`verify_with`](Self::verify_with), but also returns the token's signing time, expiry time and session.
     ///
     /// # Errors
     /// Returns the same errors as [`verify`](Self::verify).
@@ -180,15 +190,17 @@ pub(super) struct VerifiedPayload {
     signed_at_ms: i128,
     /// The maximum age that applies: that of the `VerifyOptions`, or else the one in the token.
     max_age: MaxAge,
+    leeway: Duration,
+    session: Option<SessionId>,
 }
 
 /// Checks that the token has not expired, and was not signed too far in the future.
 pub(super) fn verify_age(payload: TokenPayload, options: VerifyOptions) -> Result<VerifiedPayload, TokenError> {
-    let TokenPayload { data, signed_at_ms, max_age } = payload;
+    let TokenPayload { data, signed_at_ms, max_age, session } = payload;
     let max_age = options.max_age.unwrap_or(max_age);
-    let now_ms = millis(options.now.unwrap_or_else(SystemTime::now));
+    let now_ms = millis(options.now.unwrap_or_else(wall_time));
     check_age(signed_at_ms, max_age, now_ms, options.leeway)?;
-    Ok(VerifiedPayload { data, signed_at_ms, max_age })
+    Ok(VerifiedPayload { data, signed_at_ms, max_age, leeway: options.leeway, session })
 }
 
 /// Checks the age of a token. It is always valid if its maximum age is infinite, and never if that is zero. Otherwise a
@@ -236,7 +248,9 @@ impl VerifiedPayload {
             MaxAge::Within(age) => time(self.signed_at_ms.saturating_add(age.as_millis() as i128)),
         };
         let signed_at = time(self.signed_at_ms).ok_or(TokenError::Invalid)?;
-        Ok(Dated { signed_at, expires_at, data: self.into_data()? })
+        let valid_until = expires_at.and_then(|expires_at| expires_at.checked_add(self.leeway));
+        let validity = Validity::new(Some(signed_at), valid_until, self.session.as_ref().map(SessionId::as_str));
+        Ok(Dated { signed_at, expires_at, validity, data: self.into_data()? })
     }
 }
 

@@ -70,10 +70,13 @@ pub(super) struct Kit {
 impl TestEndpoint {
     /// Starts your application's endpoint for testing. Its listen addresses are ignored.
     ///
+    /// From now on, this test's tokens and revocations [follow tokio's clock](super::wall_time).
+    ///
     /// # Panics
     /// Panics if the endpoint cannot start, for example because its secret is too short.
     #[track_caller]
     pub fn start<A: Send + Sync + 'static>(endpoint: Endpoint<A>) -> Self {
+        wingbeat_base::follow_tokio_clock();
         let waiters = Arc::new(Waiters::default());
         let recorder = Arc::new(TestRecorder::new(waiters.clone()));
         let handle = endpoint.handle();

@@ -43,7 +43,9 @@
 //! with [`refute_push!`], [`refute_reply!`] or [`refute_broadcast!`].
 //!
 //! If you pause tokio's clock, it jumps to the next timer whenever all tasks are idle. A `join` that takes ten seconds,
-//! a timeout and the `refute_` macros then all finish immediately.
+//! a timeout and the `refute_` macros then all finish immediately. Tokens and revocations follow that clock, too, so a
+//! token expires as soon as the test has slept for its lifetime. If you sign tokens with another library, take the time
+//! from [`wall_time`].
 //!
 //! # Test a raw WebSocket handler with a paused clock
 //! An axum WebSocket handler is tested over a real connection, without this module. Each Wingbeat worker thread has its
@@ -91,6 +93,8 @@ pub use endpoint::TestEndpoint;
 pub use presence::TestPresence;
 pub use serde_json::json;
 pub use socket::TestSocket;
+#[doc(inline)]
+pub use wingbeat_base::wall_time;
 
 use crate::config::Config;
 use crate::endpoint::Endpoint;

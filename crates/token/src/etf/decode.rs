@@ -19,8 +19,15 @@ pub struct Limits {
 /// Decodes the term inside a token, with fixed limits on its depth and its inflated size. Inflates the term first if it
 /// is compressed.
 pub(crate) fn decode(bytes: &[u8]) -> Result<Term, DecodeError> {
+    decode_with_next(bytes).map(|(term, _)| term)
+}
+
+/// Like [`decode`], but also returns the next term, if the bytes after the first term begin with one.
+pub(crate) fn decode_with_next(bytes: &[u8]) -> Result<(Term, Option<Term>), DecodeError> {
     let limits = Limits { max_depth: MAX_DEPTH, max_terms: usize::MAX, keeps_all: false };
-    Reader::new(&open(bytes, MAX_INFLATED_BYTES)?, limits).term()
+    let bytes = open(bytes, MAX_INFLATED_BYTES)?;
+    let mut reader = Reader::new(&bytes, limits);
+    Ok((reader.term()?, reader.term().ok()))
 }
 
 /// Reads terms one after the other.

@@ -11,7 +11,7 @@ pub(crate) mod input;
 mod serialize;
 pub(crate) mod term;
 
-pub(crate) use decode::decode;
+pub(crate) use decode::{decode, decode_with_next};
 pub(crate) use deserialize::from_term;
 pub(crate) use encode::encode;
 pub(crate) use input::DecodeError;

@@ -167,18 +167,51 @@ fn ch_k7_a_token_says_from_when_until_when() {
         tokens().sign_with(SALT, &1, signed_at(1_699_999_999.5)).unwrap(),
         tokens().encrypt_with(SALT, &1, signed_at(1_699_999_999.5)).unwrap(),
     );
-    let day = Dated { data: 1_u8, signed_at: at(1_699_999_999.5), expires_at: Some(at(1_700_086_399.5)) };
-    assert_eq!(tokens().verify_dated(SALT, signed.as_str(), options), Ok(day));
+    let day = tokens().verify_dated::<u8>(SALT, signed.as_str(), options).unwrap();
+    assert_eq!((day.data, day.signed_at, day.expires_at), (1, at(1_699_999_999.5), Some(at(1_700_086_399.5))));
+    let with_leeway = Validity::new(Some(day.signed_at), Some(at(1_700_086_408.5)), None);
+    assert_eq!(day.as_ref(), &with_leeway);
     assert_eq!(tokens().decrypt_dated(SALT, encrypted.as_str(), options), Ok(day));
     let minute = options.with_max_age(Duration::from_secs(60));
-    let overridden = Dated { expires_at: Some(at(1_700_000_059.5)), ..day };
-    assert_eq!(tokens().verify_dated(SALT, signed.as_str(), minute), Ok(overridden));
-    let for_ever = Dated { expires_at: None, ..day };
-    assert_eq!(tokens().verify_dated(SALT, signed.as_str(), FOR_EVER), Ok(for_ever));
+    let overridden = tokens().verify_dated::<u8>(SALT, signed.as_str(), minute).unwrap();
+    assert_eq!((overridden.signed_at, overridden.expires_at), (day.signed_at, Some(at(1_700_000_059.5))));
+    assert_eq!(overridden.as_ref().expires_at(), Some(at(1_700_000_068.5)));
+    let for_ever = tokens().verify_dated::<u8>(SALT, signed.as_str(), FOR_EVER).unwrap();
+    assert_eq!((for_ever.signed_at, for_ever.expires_at, for_ever.as_ref().expires_at()), (day.signed_at, None, None));
     assert_eq!(tokens().verify_dated::<u8>(SALT, signed.as_str(), VerifyOptions::DEFAULT), Err(TokenError::Expired));
 
     let absurd = Term::Tuple(vec![Term::Integer(1), Term::Integer(i128::MAX), Term::atom("infinity")]);
     let token = tokens().sign_payload(SALT, &encode(&absurd)).unwrap();
     assert_eq!(tokens().verify::<u8>(SALT, token.as_str()), Ok(1));
     assert_eq!(tokens().verify_dated::<u8>(SALT, token.as_str(), FOR_EVER), Err(TokenError::Invalid));
+}
+
+#[test]
+fn a_token_keeps_its_session() {
+    for session in ["a".to_owned(), "f3a9-ü".to_owned(), "x".repeat(255)] {
+        let options = SignOptions::DEFAULT.with_session(&session);
+        let signed = tokens().sign_with(SALT, &1, options).unwrap();
+        let encrypted = tokens().encrypt_with(SALT, &1, options).unwrap();
+        let verified = tokens().verify_dated::<u8>(SALT, signed.as_str(), VerifyOptions::DEFAULT).unwrap();
+        let decrypted = tokens().decrypt_dated::<u8>(SALT, encrypted.as_str(), VerifyOptions::DEFAULT).unwrap();
+        for token in [verified, decrypted] {
+            assert_eq!((token.data, token.as_ref().session()), (1, Some(session.as_str())));
+        }
+    }
+    for len in [0, 256] {
+        let options = SignOptions::DEFAULT.with_session(&"x".repeat(len));
+        assert_eq!(tokens().sign_with(SALT, &1, options), Err(SignError::SessionBytes(len)));
+        assert_eq!(tokens().encrypt_with(SALT, &1, options), Err(SignError::SessionBytes(len)));
+    }
+}
+
+#[test]
+fn a_session_follows_the_unchanged_term_that_phoenix_reads() {
+    let encoded = |options| TokenPayload::new(&1, options, at(1_700_000_000.0)).unwrap().encode();
+    let plain = encoded(SignOptions::DEFAULT);
+    let session = b"h\x02w\x03sidm\0\0\0\x03abc";
+    assert_eq!(encoded(SignOptions::DEFAULT.with_session("abc")), [&plain[..], session].concat());
+    for other in [&b"\xff"[..], b"a\x07", b"h\x02w\x03sida\x07", b"h\x02w\x03sidm\0\0\0\x01\xff"] {
+        assert_eq!(TokenPayload::decode(&[&plain[..], other].concat()), TokenPayload::decode(&plain));
+    }
 }
