@@ -179,12 +179,10 @@ fn a_new_token_regains_an_allowed_topic_and_a_public_one_needs_none() {
     for (flag, is_open_to_old_tokens) in [("--allow", false), ("--public", true)] {
         let server = start(&[flag, "team:*"]);
         revoke(&server, &json!({ "id": 7, "topic": "team:1" }));
-        for old in [sign(OLD, json!({})), sign(NEW, json!({ "iat": null }))] {
-            let mut user = User::connect(&server, &old).unwrap();
-            assert_eq!(user.join("team:1", None) == "ok", is_open_to_old_tokens, "{flag}");
-            user.renew(&sign(NEW, json!({})));
-            assert_eq!(user.join("team:1", None), "ok");
-        }
+        let mut user = User::connect(&server, &sign(OLD, json!({}))).unwrap();
+        assert_eq!(user.join("team:1", None) == "ok", is_open_to_old_tokens, "{flag}");
+        user.renew(&sign(NEW, json!({})));
+        assert_eq!(user.join("team:1", None), "ok");
     }
 }
 

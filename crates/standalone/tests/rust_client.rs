@@ -27,7 +27,7 @@ struct CommandLine {
 
 fn sign(topic: &str, seconds: u64) -> String {
     let now = UNIX_EPOCH.elapsed().unwrap().as_secs();
-    let claims = json!({ "sub": 7, "exp": now + seconds, "topics": { topic: ["send"] } });
+    let claims = json!({ "sub": 7, "iat": now, "exp": now + seconds, "topics": { topic: ["send"] } });
     let signed = [json!({ "alg": "HS256" }), claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
     let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes()), signed.as_bytes());
     format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))

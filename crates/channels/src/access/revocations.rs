@@ -340,7 +340,7 @@ mod tests {
 
     #[test]
     fn an_old_revocation_stays_until_a_new_one_needs_its_space_and_a_recent_one_always_stays() {
-        let mut map = map(2 * 179, 2 * 179);
+        let mut map = map(400, 400);
         let check = |map: &mut Revocations, now| {
             [("ada", 9), ("bob", 19), ("any", 9), ("any", 10)]
                 .map(|(user, issued_at)| map.accept(&TokenFacts::at(user, Some(time(issued_at))), time(now)))

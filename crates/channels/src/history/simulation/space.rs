@@ -415,8 +415,11 @@ fn a_trimmed_backup_that_replaces_a_short_new_log_gets_a_loss_report() {
 #[test]
 fn in_a_small_broker_old_revocations_give_way_and_a_new_node_still_rejects_their_tokens() {
     let history = History::new().with_max_age(MINUTE);
-    let mut cluster = SmallCluster::new(0, history, Some(16 * BROKER_BYTES));
-    cluster.nodes = (0..2).map(|_| HistoryNode::revoking_for(MINUTE, history, &mut cluster.world)).collect();
+    let mut world = HistoryWorld::new(0, None, connection());
+    world.has_faults = false;
+    let nodes = (0..2).map(|_| HistoryNode::revoking_for(MINUTE, history, &mut world)).collect();
+    let mut cluster = SmallCluster { world, broker: HistoryBroker::default(), nodes, history };
+    cluster.broker.capacity.broker_bytes = Some(16 * BROKER_BYTES);
     cluster.rest(5);
     let mut tokens = Vec::new();
     for round in 0..20 {
