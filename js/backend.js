@@ -28,7 +28,8 @@ export { AnswerFailed, WingbeatError } from "./backend/error.js";
  * ```
  *
  * A call that fails rejects with a `WingbeatError`, as does a call with a value that the server would reject. An
- * argument of the wrong type causes a `TypeError`.
+ * argument of the wrong type causes a `TypeError`. If the server applies a revocation but can't store it, the call
+ * succeeds and logs an error with `console.error`.
  *
  * ## Retries
  *

@@ -93,16 +93,32 @@ export class BaseApi {
   }
 
   /**
-   * Logs users out by closing their connections and revoking all their existing tokens.
+   * Logs out one of a user's sessions by closing its connections and revoking its tokens.
+   *
+   * Pass the same `session` as to `signToken`, and end the session in your backend first. The call also revokes the
+   * session's tokens that are signed within the next minute, and the user's existing tokens that have no session. The
+   * user's other sessions stay connected.
+   * @param {User} user
+   * @param {string | number | bigint} session
+   * @returns {Promise<void>}
+   */
+  async revokeSession(user, session) {
+    await this.#revoke(requests.revokeSession(user, session));
+  }
+
+  /**
+   * Logs users out everywhere by closing their connections and revoking all their existing tokens.
    *
    * The call accepts one user or a list of up to 1,000. An empty list does nothing.
    * @param {Users} users
-   * @param {never[]} nothing Passing a topic here is an error. To revoke access to a topic, use `revokeTopics`.
+   * @param {never[]} nothing Passing a session or a topic here is an error. Use `revokeSession` or `revokeTopics`.
    * @returns {Promise<void>}
    */
   async revoke(users, ...nothing) {
-    if (nothing.length > 0) throw new TypeError("expected only users, found a second argument; use revokeTopics");
-    await this.#sender.remove(requests.revoke(users));
+    if (nothing.length > 0) {
+      throw new TypeError("expected only users, found a second argument; use revokeSession or revokeTopics");
+    }
+    await this.#revoke(requests.revoke(users));
   }
 
   /**
@@ -115,7 +131,7 @@ export class BaseApi {
    * @returns {Promise<void>}
    */
   async revokeTopics(users, topics) {
-    await this.#sender.remove(requests.revokeTopics(users, topics));
+    await this.#revoke(requests.revokeTopics(users, topics));
   }
 
   /**
@@ -280,5 +296,14 @@ export class BaseApi {
    */
   close() {
     return this.#answers.close();
+  }
+
+  /** @param {import("./transport.js").ApiRequest | undefined} request */
+  async #revoke(request) {
+    const response = await this.#sender.remove(request);
+    // This throws no error, because the revocation is in effect and a retry would not store it.
+    if (response?.stored === false) {
+      console.error(`wingbeat: /api/revoke: ${response.message ?? "the revocation was not stored"}`);
+    }
   }
 }

@@ -19,13 +19,19 @@ export function text(what, value) {
   throw wrongType(`${what} as a string`, value);
 }
 
-/** Returns a user's id as a string. @param {unknown} user */
-export function userId(user) {
-  if (typeof user === "string" || typeof user === "bigint" || Number.isSafeInteger(user)) return String(user);
-  if (classOf(user) === "String") return text("a user's id", user);
-  // A larger number may have been rounded to the id of another user.
-  throw wrongType("a user's id as a string, or as a whole number below 2^53", user);
+/** Returns an id as a string. @param {string} what such as "a user's id" @param {unknown} id */
+function identifier(what, id) {
+  if (typeof id === "string" || typeof id === "bigint" || Number.isSafeInteger(id)) return String(id);
+  if (classOf(id) === "String") return text(what, id);
+  // A larger number may have been rounded to another id.
+  throw wrongType(`${what} as a string, or as a whole number below 2^53`, id);
 }
+
+/** @param {unknown} user */
+export const userId = (user) => identifier("a user's id", user);
+
+/** @param {unknown} session */
+export const sessionId = (session) => identifier("a session's id", session);
 
 /**
  * Reads one value, an array or a set. Other iterables count as one value: the bytes of an id are not a list of ids.

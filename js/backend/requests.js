@@ -1,7 +1,7 @@
 // Builds the request of each call, and rejects what every server would reject for its form. A function returns
 // `undefined` if a list is empty, and there is nothing to send. This file does no IO.
 
-import { checkObject, oneOrMany, quote, text, userId, wrongType } from "./arguments.js";
+import { checkObject, oneOrMany, quote, sessionId, text, userId, wrongType } from "./arguments.js";
 import { NEVER_SENT, WingbeatError } from "./error.js";
 import { checkJsonObject } from "./json_value.js";
 import { isId, MAX_REASON_BYTES } from "./lifecycle.js";
@@ -12,6 +12,7 @@ import { classOf } from "../wingbeat/json.js";
 export const MAX_ITEMS = 1000;
 
 const MAX_NAME_CHARACTERS = 1024;
+const MAX_SESSION_BYTES = 255;
 
 const RESERVED_TOPIC = /^(phx_|phoenix$)/;
 const RESERVED_EVENT =
@@ -69,6 +70,16 @@ export function revoke(users) {
   const ids = oneOrMany(users, id);
   checkCount("ids", ids.length);
   return ids.length === 0 ? undefined : post("revoke", { ids });
+}
+
+/** @param {unknown} user @param {unknown} session */
+export function revokeSession(user, session) {
+  const fields = { id: id(user), session: sessionId(session) };
+  const bytes = utf8Length(fields.session);
+  if (bytes === 0 || bytes > MAX_SESSION_BYTES) {
+    throw invalid(`session: expected 1 to ${MAX_SESSION_BYTES} bytes, found ${bytes}`);
+  }
+  return post("revoke", fields);
 }
 
 /** @param {unknown} users @param {unknown} topics */

@@ -1,7 +1,17 @@
 // The contents of the JSON Web Tokens with which clients connect (RFC 7519, with HS256). Each entry of the package
 // signs them with its own cryptography. This file does no IO.
 
-import { checkObject, checkOptions, oneOrMany, quote, singleSecret, text, userId, wrongType } from "./arguments.js";
+import {
+  checkObject,
+  checkOptions,
+  oneOrMany,
+  quote,
+  sessionId,
+  singleSecret,
+  text,
+  userId,
+  wrongType,
+} from "./arguments.js";
 import { checkJsonObject } from "./json_value.js";
 import { utf8Length } from "./utf8.js";
 import { classOf } from "../wingbeat/json.js";
@@ -13,7 +23,7 @@ export const TOKEN_HEADER = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9";
 const MIN_SECRET_BYTES = 32;
 
 // The server rejects a token beyond these limits.
-const MAX_USER_BYTES = 255;
+const MAX_ID_BYTES = 255;
 const MAX_INFO_BYTES = 4096;
 const MAX_GRANTS = 100;
 /** In base64, this fills the 16 KiB that the server allows for a request's URL and headers. */
@@ -21,7 +31,7 @@ const MAX_CLAIMS_BYTES = 12_288;
 const MAX_EXPIRY_SECONDS = 100_000_000_000;
 const MAX_AHEAD_MS = 60_000;
 
-const OPTIONS = ["lifetimeSeconds", "topics", "patterns", "info", "claims", "issuedAt"];
+const OPTIONS = ["session", "lifetimeSeconds", "topics", "patterns", "info", "claims", "issuedAt"];
 const PERMISSIONS = ["join", "watch", "presence", "send"];
 
 /** Such a name is no pattern, and needs no escapes in JSON. */
@@ -34,6 +44,9 @@ const OWN_CLAIMS = ["sub", "iat", "exp", "topics", "info"];
 /**
  * The options of `signToken`.
  * @typedef {object} TokenOptions
+ * @property {string | number | bigint | null} [session] The ID of the user's login session, which `Api.revokeSession`
+ *   logs out. Generate a random value at each login. Never pass the session cookie's secret, because the page can read
+ *   the token.
  * @property {number} [lifetimeSeconds] The number of seconds from `issuedAt` until the token expires. Default: 600.
  * @property {Grants} [topics] The permissions for each topic, by its exact name: `{ "doc:12": ["join"] }`. A name that
  *   contains `*` or `{sub}` causes an error.
@@ -59,9 +72,8 @@ export function tokenSecret(given) {
 /** Returns a token's claims as JSON. @param {unknown} user @param {TokenOptions} [options] */
 export function tokenClaims(user, options = {}) {
   checkOptions(options, OPTIONS);
-  const { lifetimeSeconds = 600, issuedAt, topics, patterns, info, claims } = options;
-  const sub = wellFormed("a user's id", userId(user));
-  checkSize("a user's id", sub, MAX_USER_BYTES);
+  const { session, lifetimeSeconds = 600, issuedAt, topics, patterns, info, claims } = options;
+  const sub = idJson("a user's id", userId(user));
   if (typeof lifetimeSeconds !== "number") throw wrongType("lifetimeSeconds as a number", lifetimeSeconds);
   if (!(lifetimeSeconds > 0)) throw new RangeError(`expected lifetimeSeconds above 0, found ${lifetimeSeconds}`);
   // Round down: a token that is dated too late would escape a revocation.
@@ -71,7 +83,11 @@ export function tokenClaims(user, options = {}) {
     throw new RangeError(`expected lifetimeSeconds that end before the year 5138, found ${lifetimeSeconds}`);
   }
 
-  let json = `{"sub":${JSON.stringify(sub)},"iat":${iat},"exp":${exp}`;
+  let json = `{"sub":${sub},"iat":${iat},"exp":${exp}`;
+  if (isGiven(session)) {
+    if (claims?.sid !== undefined) throw new TypeError("expected either session or the claim sid, found both");
+    json += `,"sid":${idJson("a session's id", sessionId(session))}`;
+  }
   if (isGiven(topics) || isGiven(patterns)) json += `,"topics":${topicsJson(topics ?? {}, patterns ?? {})}`;
   if (isGiven(info)) json += `,"info":${checkSize("info", objectJson("info", info), MAX_INFO_BYTES)}`;
   const others = isGiven(claims) ? claimsJson(claims) : "{}";
@@ -81,6 +97,9 @@ export function tokenClaims(user, options = {}) {
 
 /** @template T @param {T} value @returns {value is NonNullable<T>} */
 const isGiven = (value) => value !== undefined && value !== null;
+
+/** @param {string} what @param {string} id */
+const idJson = (what, id) => JSON.stringify(checkSize(what, wellFormed(what, id), MAX_ID_BYTES));
 
 /** @param {Date | undefined} issuedAt */
 function issuedAtMs(issuedAt) {

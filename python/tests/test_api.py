@@ -1,4 +1,5 @@
 import json
+import logging
 import math
 import pickle
 import socket
@@ -32,6 +33,20 @@ class LazyText:
 
     def __iter__(self):
         return iter(self._text)
+
+
+@pytest.mark.parametrize("call", [("revoke", 7), ("revoke_session", 7, uuid4()), ("revoke_topics", 7, "t:1")])
+def test_a_revocation_that_is_not_stored_logs_an_error(server, api_proxy, open_api, caplog, call):
+    name, *arguments = call
+    revoke = getattr(open_api(api_proxy.url, server.key, timeout=60), name)
+    api_proxy.intercept = lambda request: response(200, b"{}")
+    revoke(*arguments)
+    assert caplog.record_tuples == []
+
+    api_proxy.intercept = lambda request: response(200, b'{"stored": false, "message": "a restart would undo it"}')
+    revoke(*arguments)
+    assert caplog.record_tuples == [("wingbeat", logging.ERROR, "/api/revoke: a restart would undo it")]
+    assert len(api_proxy.requests) == 2
 
 
 def test_ids_and_lists_may_have_pythons_types(server, api_proxy):

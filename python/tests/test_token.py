@@ -39,6 +39,11 @@ def test_a_token_lasts_ten_minutes_from_now():
     assert claims["exp"] == claims["iat"] + 600
 
 
+def test_a_session_may_be_a_uuid():
+    session = uuid4()
+    assert claims_of(sign_token(SECRET, 7, session=session))["sid"] == str(session)
+
+
 def test_topics_and_patterns_share_one_claim():
     token = sign_token(SECRET, 7, topics={"a:{1}": "join", "b": "join"}, patterns={"c:*": "join", "b": "send"})
     assert claims_of(token)["topics"] == {"a:{1}": ["join"], "b": ["join", "send"], "c:*": ["join"]}

@@ -33,12 +33,14 @@ export const FAKE = {
     await fake.call("kick", 7, "team:1");
     await fake.call("disconnect", 7);
     await fake.call("revoke", [7, "8"]);
+    await fake.call("revokeSession", 7, 12);
     await fake.call("revokeTopics", 7, "team:1");
     await fake.call("presence", "team:1");
     assert.deepEqual(await fake.control("calls"), [
       { route: "kick", body: { id: "7", topic: "team:1" } },
       { route: "disconnect", body: { id: "7" } },
       { route: "revoke", body: { ids: ["7", "8"] } },
+      { route: "revoke", body: { id: "7", session: "12" } },
       { route: "revoke", body: { ids: ["7"], topics: ["team:1"] } },
     ]);
     assert.deepEqual(await fake.control("messages"), []);

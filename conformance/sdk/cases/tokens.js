@@ -67,6 +67,7 @@ export const TOKENS = {
     /** @type {[string, object][]} */
     const tokens = [
       [`${"ë".repeat(127)}x`, {}],
+      ["7", { session: `${"ë".repeat(127)}x` }],
       ["7", { info: { n: "x".repeat(4088) } }],
       ["7", { info: { n: "ë".repeat(2044) } }],
       ["7", { topics: grants("room:", 98), patterns: { "*": [], "{sub}:*": ["join"] } }],
@@ -92,6 +93,29 @@ export const TOKENS = {
     await api.call("revoke", user);
     await assert.rejects(connect(await driver.signToken(SECRET, user, { issuedAt })), /403/);
     await connect(await driver.signToken(SECRET, user));
+  },
+
+  async "the session becomes the sid claim, which claims can also set"({ driver, user }) {
+    const sidOf = async (/** @type {object} */ options) => claimsOf(await driver.signToken(SECRET, user, options)).sid;
+    assert.equal(await sidOf({ session: 'a "b"' }), 'a "b"');
+    assert.equal(await sidOf({ session: 0 }), "0");
+    assert.equal(await sidOf({ session: null }), undefined);
+    assert.equal(await sidOf({ claims: { sid: "c" } }), "c");
+  },
+
+  async "revokeSession logs out one session, even its next token"({ driver, api, connect, user }) {
+    const sign = (/** @type {unknown} */ session) => driver.signToken(SECRET, user, { session });
+    const laptopToken = await sign(1);
+    const phoneToken = await sign("phone");
+    const laptop = await connect(laptopToken);
+    const phone = await connect(phoneToken);
+    await api.call("revokeSession", user, 1);
+    await laptop.closed;
+    await assert.rejects(connect(laptopToken), /403/);
+    await assert.rejects(connect(await sign(1)), /403/);
+    assert.equal((await phone.join(`inbox:${user}`)).status, "ok");
+    await connect(phoneToken);
+    await connect(await sign(2));
   },
 
   async "a secret can be bytes, even with a comma and a line ending"({ t, driver, connect, user }) {

@@ -61,6 +61,21 @@ test("a late response to the first attempt counts, and ends the retry", async (t
   assert.equal(attempts[1].isAborted, true);
 });
 
+for (const [name, ...args] of [["revoke", 7], ["revokeSession", 7, "phone"], ["revokeTopics", 7, "team:1"]]) {
+  test(`${name} logs an error if the revocation is not stored`, async (t) => {
+    const { api, attempts } = setUp(t);
+    const { mock } = t.mock.method(console, "error", () => {});
+    for (const json of [{}, { stored: false, message: "a restart would undo it" }]) {
+      const call = api[name](...args);
+      await settle();
+      attempts.at(-1).report({ json });
+      await call;
+    }
+    assert.deepEqual(mock.calls.map((call) => call.arguments), [["wingbeat: /api/revoke: a restart would undo it"]]);
+    assert.equal(attempts.length, 2);
+  });
+}
+
 test("when the server hangs, queued calls fail unsent at their own timeout", async (t) => {
   const { attempts, pass, broadcast } = setUp(t);
   const calls = Array.from({ length: 1000 }, broadcast);

@@ -7,7 +7,7 @@ from typing import Any, Self
 
 from wingbeat import _operations as operations
 from wingbeat._answer import Chunk
-from wingbeat._arguments import Topics, User, Users, is_list, wrong_type
+from wingbeat._arguments import SessionId, Topics, User, Users, is_list, wrong_type
 from wingbeat._lifecycle import Ending, Ticket
 from wingbeat._process import PerProcess
 from wingbeat._relay import Relay
@@ -28,7 +28,8 @@ class Api:
     so use `AsyncApi` in async code.
 
     A call that fails raises `WingbeatError`, as does a value that the server would reject. An argument of the wrong
-    type raises `TypeError`. Passing an empty list of users or topics does nothing.
+    type raises `TypeError`. Passing an empty list of users or topics does nothing. If the server applies a revocation
+    but can't store it, the call succeeds and logs an error to the `wingbeat` logger.
 
     **Retries.** A call retries after a connection failure and after the statuses 408, 429, 502, 503 and 504, until
     `timeout` has passed. Every attempt of a broadcast or batch carries the same idempotency key. If the server's
@@ -85,8 +86,17 @@ class Api:
         """
         self._backend.get().run(operations.batch(messages, self._settings.encoder))
 
+    def revoke_session(self, user: User, session: SessionId) -> None:
+        """Log out one of a user's sessions by closing its connections and revoking its tokens.
+
+        Pass the same `session` as to `sign_token`, and end the session in your backend first. The call also revokes the
+        session's tokens that are signed within the next minute, and the user's existing tokens that have no session.
+        The user's other sessions stay connected.
+        """
+        self._backend.get().run(operations.revoke_session(user, session))
+
     def revoke(self, users: Users) -> None:
-        """Log users out by closing their connections and revoking all their existing tokens.
+        """Log users out everywhere by closing their connections and revoking all their existing tokens.
 
         The call accepts one user or a list of up to 1,000, and can take up to a second.
         """

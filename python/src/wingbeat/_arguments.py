@@ -8,6 +8,7 @@ from uuid import UUID
 
 User: TypeAlias = str | int | UUID
 Users: TypeAlias = User | Iterable[User]
+SessionId: TypeAlias = str | int | UUID
 Topics: TypeAlias = str | Iterable[str]
 
 # Half of a UTF-16 pair, which UTF-8 cannot encode.
@@ -36,16 +37,20 @@ def texts(name: str, values: object) -> list[str]:
     return [text(name, value) for value in _one_or_many(values)]
 
 
-def user_id(user: object) -> str:
-    """Rejects other types, because `str(user)` of None or of a model would be the ID of nobody."""
-    if isinstance(user, str):
-        return text("user", user)
-    if isinstance(user, int | Integral) and not isinstance(user, bool):
+def identifier(name: str, value: object) -> str:
+    """Rejects other types, because `str(value)` of None or of a model would be the ID of nobody."""
+    if isinstance(value, str):
+        return text(name, value)
+    if isinstance(value, int | Integral) and not isinstance(value, bool):
         # The numerator is the plain number, even of an enum's member.
-        return str(user.numerator)
-    if isinstance(user, UUID):
-        return str(user)
-    raise wrong_type("user", "an ID that is a string, an integer or a UUID", user)
+        return str(value.numerator)
+    if isinstance(value, UUID):
+        return str(value)
+    raise wrong_type(name, "an ID that is a string, an integer or a UUID", value)
+
+
+def user_id(user: object) -> str:
+    return identifier("user", user)
 
 
 def user_ids(users: object) -> list[str]:

@@ -7,7 +7,7 @@ from typing import Any, Self
 
 from wingbeat import _operations as operations
 from wingbeat._answer import Chunk
-from wingbeat._arguments import Topics, User, Users, is_list, wrong_type
+from wingbeat._arguments import SessionId, Topics, User, Users, is_list, wrong_type
 from wingbeat._async_relay import AsyncRelay
 from wingbeat._async_session import AsyncBackend, AsyncSession
 from wingbeat._lifecycle import Ending, Ticket
@@ -48,8 +48,12 @@ class AsyncApi:
         operation = operations.batch(await _listed(messages), self._settings.encoder)
         await self._backend.get().run(operation)
 
+    async def revoke_session(self, user: User, session: SessionId) -> None:
+        """Log out one of a user's sessions. See `Api.revoke_session`."""
+        await self._backend.get().run(operations.revoke_session(user, session))
+
     async def revoke(self, users: Users) -> None:
-        """Log users out. See `Api.revoke`."""
+        """Log users out everywhere. See `Api.revoke`."""
         await self._backend.get().run(operations.revoke(await _listed(users)))
 
     async def revoke_topics(self, users: Users, topics: Topics) -> None:

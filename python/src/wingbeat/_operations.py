@@ -1,9 +1,10 @@
-"""What each method of `Api` and `AsyncApi` does. This file does no IO.
+"""What each method of `Api` and `AsyncApi` does. This file does no IO, except for logging.
 
 An operation is a generator that checks its arguments, yields each request, gets the body of its response, and returns
 the method's result.
 """
 
+import logging
 import os
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass
@@ -15,6 +16,8 @@ from wingbeat._arguments import SURROGATE, is_list, texts, user_id, user_ids, wr
 from wingbeat._error import WingbeatError
 from wingbeat._json import TOO_DEEP, Encoder, to_json, why_unreadable
 from wingbeat._lifecycle import UNKNOWN_ID, State, Ticket, new_id, parse_states, parse_target, stop_reason
+
+logger = logging.getLogger("wingbeat")
 
 _MESSAGE_FIELDS = {"topic", "event", "payload"}
 
@@ -72,7 +75,11 @@ def batch(messages: Any, encoder: Encoder) -> Operation[None]:
 
 def revoke(users: object) -> Operation[None]:
     if ids := _checked("ids", user_ids(users), names.name):
-        yield Request("revoke", body=to_json({"ids": ids}))
+        yield from _revocation({"ids": ids})
+
+
+def revoke_session(user: object, session: object) -> Operation[None]:
+    yield from _revocation({"id": _id(user), "session": names.session(session)})
 
 
 def revoke_topics(users: object, topics: object) -> Operation[None]:
@@ -82,7 +89,7 @@ def revoke_topics(users: object, topics: object) -> Operation[None]:
     pairs = len(body["ids"]) * len(body["topics"])
     names.check_count("topics", pairs, "pairs of id and topic")
     if pairs:
-        yield Request("revoke", body=to_json(body))
+        yield from _revocation(body)
 
 
 def disconnect(user: object) -> Operation[None]:
@@ -151,6 +158,13 @@ def answer_states(topics: list[str]) -> Operation[list[State | None]]:
 def pieces(body: bytes) -> Operation[None]:
     """Sends a batch of pieces. They need no idempotency key, because pages drop repeats."""
     yield Request("batch", body=body)
+
+
+def _revocation(body: Body) -> Operation[None]:
+    response = yield Request("revoke", body=to_json(body))
+    # This raises no error, because the revocation is in effect and a retry would not store it.
+    if response.get("stored") is False:
+        logger.error("/api/revoke: %s", response.get("message", "the revocation was not stored"))
 
 
 def _id(user: object) -> str:

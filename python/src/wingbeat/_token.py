@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping
 from datetime import UTC, datetime
 from typing import Any
 
-from wingbeat._arguments import SURROGATE, User, seconds, text, texts, user_id, wrong_type
+from wingbeat._arguments import SURROGATE, SessionId, User, identifier, seconds, text, texts, wrong_type
 from wingbeat._json import to_json, why_unreadable
 from wingbeat._secret import hides_arguments, secret_text
 
@@ -16,7 +16,7 @@ _MIN_SECRET_BYTES = 32
 _MAX_LIFETIME_SECONDS = 2**32
 # The server rejects a token that exceeds one of these limits.
 _MAX_SECONDS_AHEAD = 60
-_MAX_USER_BYTES = 255
+_MAX_ID_BYTES = 255
 _MAX_INFO_BYTES = 4_096
 _MAX_TOPICS = 100
 # In base64, this fills the 16 KiB that the server allows for a request's URL and headers.
@@ -31,6 +31,7 @@ def sign_token(
     secret: str | bytes,
     user: User,
     *,
+    session: SessionId | None = None,
     lifetime: float = 600,
     topics: Mapping[str, Iterable[str]] | None = None,
     patterns: Mapping[str, Iterable[str]] | None = None,
@@ -46,6 +47,8 @@ def sign_token(
         secret: The server's `--jwt-secret`, or the decoded bytes of its `--jwt-secret-base64`. A string's trailing line
             ending is ignored.
         user: The user's ID, as a string, an integer or a UUID.
+        session: The ID of the user's login session, which `Api.revoke_session` logs out. Generate a random value at
+            each login. Never pass the session cookie's secret, because the page can read the token.
         lifetime: The number of seconds from `issued_at` until the token expires. The default is 600.
         topics: The permissions for each topic, by its exact name. The permissions are `join`, `watch`, `presence` and
             `send`. A name that contains `*` or `{sub}` raises an error.
@@ -66,7 +69,11 @@ def sign_token(
         raise ValueError(f"secret: expected at least {_MIN_SECRET_BYTES} bytes, found {len(key)}")
 
     payload = {} if claims is None else _further_claims(claims)
-    payload["sub"] = _subject(user)
+    payload["sub"] = _id("user", user)
+    if session is not None:
+        if "sid" in payload:
+            raise ValueError("claims: expected no 'sid', because the argument `session` sets it")
+        payload["sid"] = _id("session", session)
     payload["iat"] = int(_timestamp(issued_at))
     payload["exp"] = payload["iat"] + math.ceil(seconds("lifetime", lifetime, _MAX_LIFETIME_SECONDS))
     if topics is not None or patterns is not None:
@@ -109,13 +116,13 @@ def _further_claims(claims: object) -> dict[str, Any]:
     return further
 
 
-def _subject(user: object) -> str:
-    subject = user_id(user)
-    _check_name("user", subject)
-    size = len(subject.encode())
-    if size > _MAX_USER_BYTES:
-        raise ValueError(f"user: expected an ID of at most {_MAX_USER_BYTES} bytes, found {size}")
-    return subject
+def _id(argument: str, value: object) -> str:
+    characters = identifier(argument, value)
+    _check_name(argument, characters)
+    size = len(characters.encode())
+    if size > _MAX_ID_BYTES:
+        raise ValueError(f"{argument}: expected an ID of at most {_MAX_ID_BYTES} bytes, found {size}")
+    return characters
 
 
 def _info(info: object) -> dict[str, Any]:

@@ -13,7 +13,8 @@ export type Ending = import("./backend/lifecycle.js").Ending;
  * ```
  *
  * A call that fails rejects with a `WingbeatError`, as does a call with a value that the server would reject. An
- * argument of the wrong type causes a `TypeError`.
+ * argument of the wrong type causes a `TypeError`. If the server applies a revocation but can't store it, the call
+ * succeeds and logs an error with `console.error`.
  *
  * ## Retries
  *

@@ -137,11 +137,22 @@ export declare class BaseApi {
      */
     batch(messages: readonly Message[]): Promise<void>;
     /**
-     * Logs users out by closing their connections and revoking all their existing tokens.
+     * Logs out one of a user's sessions by closing its connections and revoking its tokens.
+     *
+     * Pass the same `session` as to `signToken`, and end the session in your backend first. The call also revokes the
+     * session's tokens that are signed within the next minute, and the user's existing tokens that have no session. The
+     * user's other sessions stay connected.
+     * @param {User} user
+     * @param {string | number | bigint} session
+     * @returns {Promise<void>}
+     */
+    revokeSession(user: User, session: string | number | bigint): Promise<void>;
+    /**
+     * Logs users out everywhere by closing their connections and revoking all their existing tokens.
      *
      * The call accepts one user or a list of up to 1,000. An empty list does nothing.
      * @param {Users} users
-     * @param {never[]} nothing Passing a topic here is an error. To revoke access to a topic, use `revokeTopics`.
+     * @param {never[]} nothing Passing a session or a topic here is an error. Use `revokeSession` or `revokeTopics`.
      * @returns {Promise<void>}
      */
     revoke(users: Users, ...nothing: never[]): Promise<void>;

@@ -13,11 +13,13 @@ function text(what, value) {
 	if (classOf(value) === "String") return String.prototype.valueOf.call(value);
 	throw wrongType(`${what} as a string`, value);
 }
-function userId(user) {
-	if (typeof user === "string" || typeof user === "bigint" || Number.isSafeInteger(user)) return String(user);
-	if (classOf(user) === "String") return text("a user's id", user);
-	throw wrongType("a user's id as a string, or as a whole number below 2^53", user);
+function identifier(what, id) {
+	if (typeof id === "string" || typeof id === "bigint" || Number.isSafeInteger(id)) return String(id);
+	if (classOf(id) === "String") return text(what, id);
+	throw wrongType(`${what} as a string, or as a whole number below 2^53`, id);
 }
+const userId = (user) => identifier("a user's id", user);
+const sessionId = (session) => identifier("a session's id", session);
 function oneOrMany(values, read) {
 	if (typeof values === "string") return [read(values)];
 	return Array.isArray(values) || classOf(values) === "Set" ? Array.from(values, read) : [read(values)];
@@ -360,6 +362,7 @@ function notJson(found, key, advice) {
 // backend/requests.js
 const MAX_ITEMS = 1e3;
 const MAX_NAME_CHARACTERS = 1024;
+const MAX_SESSION_BYTES = 255;
 const RESERVED_TOPIC = /^(phx_|phoenix$)/;
 const RESERVED_EVENT = /^(phx_|chan_reply_|(disconnect|heartbeat|reauth|presence_(state|diff|count)|wingbeat_dropped)$)/;
 const PATTERN = /\*(:|$)|\{[0-9a-f-]*[^0-9a-f{}-][^{}]*\}/i;
@@ -418,6 +421,15 @@ function revoke(users) {
 	const ids = oneOrMany(users, id);
 	checkCount("ids", ids.length);
 	return ids.length === 0 ? void 0 : post("revoke", { ids });
+}
+function revokeSession(user, session) {
+	const fields = {
+		id: id(user),
+		session: sessionId(session)
+	};
+	const bytes = utf8Length(fields.session);
+	if (bytes === 0 || bytes > MAX_SESSION_BYTES) throw invalid(`session: expected 1 to ${MAX_SESSION_BYTES} bytes, found ${bytes}`);
+	return post("revoke", fields);
 }
 function revokeTopics(users, topics) {
 	const ids = [...new Set(oneOrMany(users, id))];
@@ -1414,12 +1426,15 @@ var BaseApi = class {
 	async batch(messages) {
 		await this.#sender.publish(batch(messages));
 	}
+	async revokeSession(user, session) {
+		await this.#revoke(revokeSession(user, session));
+	}
 	async revoke(users, ...nothing) {
-		if (nothing.length > 0) throw new TypeError("expected only users, found a second argument; use revokeTopics");
-		await this.#sender.remove(revoke(users));
+		if (nothing.length > 0) throw new TypeError("expected only users, found a second argument; use revokeSession or revokeTopics");
+		await this.#revoke(revoke(users));
 	}
 	async revokeTopics(users, topics) {
-		await this.#sender.remove(revokeTopics(users, topics));
+		await this.#revoke(revokeTopics(users, topics));
 	}
 	async disconnect(user) {
 		await this.#sender.remove(disconnect(user));
@@ -1456,5 +1471,9 @@ var BaseApi = class {
 	close() {
 		return this.#answers.close();
 	}
+	async #revoke(request) {
+		const response = await this.#sender.remove(request);
+		if (response?.stored === false) console.error(`wingbeat: /api/revoke: ${response.message ?? "the revocation was not stored"}`);
+	}
 };
-export { wrongType as _, responseFailure as a, AnswerFailed as c, checkOptions as d, oneOrMany as f, userId as g, text as h, connectionFailure as i, WingbeatError as l, singleSecret as m, MAX_TIMEOUT_MS as n, isId as o, quote as p, checkJsonObject as r, utf8Length as s, BaseApi as t, checkObject as u, classOf as v };
+export { userId as _, responseFailure as a, AnswerFailed as c, checkOptions as d, oneOrMany as f, text as g, singleSecret as h, connectionFailure as i, WingbeatError as l, sessionId as m, MAX_TIMEOUT_MS as n, isId as o, quote as p, checkJsonObject as r, utf8Length as s, BaseApi as t, checkObject as u, wrongType as v, classOf as y };

@@ -4,8 +4,10 @@ export declare function wrongType(expected: string, value: unknown): TypeError;
 export declare const quote: (name: string) => string;
 /** @param {string} what such as "a topic" @param {unknown} value */
 export declare function text(what: string, value: unknown): string;
-/** Returns a user's id as a string. @param {unknown} user */
-export declare function userId(user: unknown): string;
+/** @param {unknown} user */
+export declare const userId: (user: unknown) => string;
+/** @param {unknown} session */
+export declare const sessionId: (session: unknown) => string;
 /**
  * Reads one value, an array or a set. Other iterables count as one value: the bytes of an id are not a list of ids.
  * @param {unknown} values

@@ -22,6 +22,8 @@ export declare function target(ticket: any): Target;
 export declare function stopReason(value: unknown): string;
 /** @param {unknown} users */
 export declare function revoke(users: unknown): import("./transport.js").ApiRequest | undefined;
+/** @param {unknown} user @param {unknown} session */
+export declare function revokeSession(user: unknown, session: unknown): import("./transport.js").ApiRequest;
 /** @param {unknown} users @param {unknown} topics */
 export declare function revokeTopics(users: unknown, topics: unknown): import("./transport.js").ApiRequest | undefined;
 /** @param {unknown} user */

@@ -1,5 +1,5 @@
 // @ts-nocheck: generated; the types are in the .d.ts files
-import { _ as wrongType, l as WingbeatError, o as isId, s as utf8Length, t as BaseApi } from "./api.shared.js";
+import { l as WingbeatError, o as isId, s as utf8Length, t as BaseApi, v as wrongType } from "./api.shared.js";
 // backend/fake_state.js
 const FIELDS = {
 	answer: isId,

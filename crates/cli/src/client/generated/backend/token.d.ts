@@ -3,6 +3,12 @@ export declare const TOKEN_HEADER = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9";
 export type Grants = Record<string, string | readonly string[] | ReadonlySet<string>>;
 export type TokenOptions = {
     /**
+     * The ID of the user's login session, which `Api.revokeSession`
+     * logs out. Generate a random value at each login. Never pass the session cookie's secret, because the page can read
+     * the token.
+     */
+    session?: string | number | bigint | null;
+    /**
      * The number of seconds from `issuedAt` until the token expires. Default: 600.
      */
     lifetimeSeconds?: number;
@@ -35,6 +41,9 @@ export type TokenOptions = {
 /**
  * The options of `signToken`.
  * @typedef {object} TokenOptions
+ * @property {string | number | bigint | null} [session] The ID of the user's login session, which `Api.revokeSession`
+ *   logs out. Generate a random value at each login. Never pass the session cookie's secret, because the page can read
+ *   the token.
  * @property {number} [lifetimeSeconds] The number of seconds from `issuedAt` until the token expires. Default: 600.
  * @property {Grants} [topics] The permissions for each topic, by its exact name: `{ "doc:12": ["join"] }`. A name that
  *   contains `*` or `{sub}` causes an error.

@@ -1,5 +1,5 @@
 // @ts-nocheck: generated; the types are in the .d.ts files
-import { _ as wrongType, a as responseFailure, d as checkOptions, f as oneOrMany, g as userId, h as text, m as singleSecret, p as quote, r as checkJsonObject, s as utf8Length, u as checkObject, v as classOf } from "./api.shared.js";
+import { _ as userId, a as responseFailure, d as checkOptions, f as oneOrMany, g as text, h as singleSecret, m as sessionId, p as quote, r as checkJsonObject, s as utf8Length, u as checkObject, v as wrongType, y as classOf } from "./api.shared.js";
 // backend/transport.js
 const MAX_RESPONSE_BYTES = 16777216;
 function apiUrl(url) {
@@ -38,13 +38,14 @@ function parseObject(text) {
 // backend/token.js
 const TOKEN_HEADER = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9";
 const MIN_SECRET_BYTES = 32;
-const MAX_USER_BYTES = 255;
+const MAX_ID_BYTES = 255;
 const MAX_INFO_BYTES = 4096;
 const MAX_GRANTS = 100;
 const MAX_CLAIMS_BYTES = 12288;
 const MAX_EXPIRY_SECONDS = 1e11;
 const MAX_AHEAD_MS = 6e4;
 const OPTIONS = [
+	"session",
 	"lifetimeSeconds",
 	"topics",
 	"patterns",
@@ -75,15 +76,18 @@ function tokenSecret(given) {
 }
 function tokenClaims(user, options = {}) {
 	checkOptions(options, OPTIONS);
-	const { lifetimeSeconds = 600, issuedAt, topics, patterns, info, claims } = options;
-	const sub = wellFormed("a user's id", userId(user));
-	checkSize("a user's id", sub, MAX_USER_BYTES);
+	const { session, lifetimeSeconds = 600, issuedAt, topics, patterns, info, claims } = options;
+	const sub = idJson("a user's id", userId(user));
 	if (typeof lifetimeSeconds !== "number") throw wrongType("lifetimeSeconds as a number", lifetimeSeconds);
 	if (!(lifetimeSeconds > 0)) throw new RangeError(`expected lifetimeSeconds above 0, found ${lifetimeSeconds}`);
 	const iat = Math.floor(issuedAtMs(issuedAt) / 1e3);
 	const exp = iat + Math.ceil(lifetimeSeconds);
 	if (exp > MAX_EXPIRY_SECONDS) throw new RangeError(`expected lifetimeSeconds that end before the year 5138, found ${lifetimeSeconds}`);
-	let json = `{"sub":${JSON.stringify(sub)},"iat":${iat},"exp":${exp}`;
+	let json = `{"sub":${sub},"iat":${iat},"exp":${exp}`;
+	if (isGiven(session)) {
+		if (claims?.sid !== void 0) throw new TypeError("expected either session or the claim sid, found both");
+		json += `,"sid":${idJson("a session's id", sessionId(session))}`;
+	}
 	if (isGiven(topics) || isGiven(patterns)) json += `,"topics":${topicsJson(topics ?? {}, patterns ?? {})}`;
 	if (isGiven(info)) json += `,"info":${checkSize("info", objectJson("info", info), MAX_INFO_BYTES)}`;
 	const others = isGiven(claims) ? claimsJson(claims) : "{}";
@@ -91,6 +95,7 @@ function tokenClaims(user, options = {}) {
 	return checkSize("topics, info and claims", json, MAX_CLAIMS_BYTES);
 }
 const isGiven = (value) => value !== void 0 && value !== null;
+const idJson = (what, id) => JSON.stringify(checkSize(what, wellFormed(what, id), MAX_ID_BYTES));
 function issuedAtMs(issuedAt) {
 	if (issuedAt === void 0) return Date.now();
 	if (classOf(issuedAt) !== "Date") throw wrongType("issuedAt as a Date", issuedAt);
