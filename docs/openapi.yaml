@@ -98,14 +98,20 @@ paths:
   /api/revoke:
     post:
       operationId: revoke
-      summary: Refuses the earlier tokens of users, and closes their connections or removes them from topics
-      description: Only the standalone server has this route, and servers that call ApiOptions::with_revocations. A call without `topic` and `topics` logs the users out. It takes at most 1,000 pairs of id and topic, and each counts towards the rate limit. The response takes up to a second, for any number of them. With a broker, the call must fit into one of its messages, so split a list that gets 413. A server without a broker responds once its state file has the revocation. If it may not write that file, the 200 has the fields `stored` (false) and `message`; if the write fails, the status is 503. In both cases the revocation is in effect, but a restart would undo it.
+      summary: Revokes the tokens of a session or of users, and closes their connections or removes them from topics
+      description: Only the standalone server has this route, and servers that call ApiOptions::with_revocations. A call with `session` logs out that session of one user. A call without `session`, `topic` and `topics` logs the users out everywhere. A call takes at most 1,000 pairs of id and topic, and each counts towards the rate limit. The response takes up to a second, for any number of them. With a broker, the call must fit into one of its messages, so split a list that gets 413. A server without a broker responds once its state file has the revocation. If it may not write that file, the 200 has the fields `stored` (false) and `message`; if the write fails, the status is 503. In both cases the revocation is in effect, but a restart would undo it.
       requestBody:
         required: true
         content:
           application/json:
             schema:
               anyOf:
+                - type: object
+                  required: [id, session]
+                  additionalProperties: false
+                  properties:
+                    id: { $ref: "#/components/schemas/Id" }
+                    session: { $ref: "#/components/schemas/Session" }
                 - type: object
                   required: [id]
                   additionalProperties: false
@@ -337,6 +343,11 @@ components:
       description: The `sub` of the user's token, or in Rust the Socket::id. A number counts as its digits. In JavaScript, use strings for ids above 2^53, which numbers would round.
       anyOf:
         - $ref: "#/components/schemas/Name"
+        - { type: integer, minimum: 0 }
+    Session:
+      description: The `sid` of the session's tokens, in at most 255 bytes of UTF-8. A number counts as its digits. The call rejects the session's tokens that are issued up to 60 seconds after it, and the user's earlier tokens without `sid`. The user's other sessions stay connected. The server returns 503, and revokes nothing, while it knows a node that cannot enforce this.
+      anyOf:
+        - { type: string, minLength: 1, maxLength: 255 }
         - { type: integer, minimum: 0 }
     Topic:
       type: string
