@@ -7,6 +7,7 @@ import { test } from "node:test";
 import { skipWithout } from "../kit/installed.js";
 import { variable } from "../kit/program.js";
 import { eventually, limit, PATIENCE } from "../kit/wait.js";
+import { User } from "../standalone/user.js";
 import { buildExample, EXAMPLE, PYTHON, startExample } from "./example.js";
 
 const options = { ...limit, skip: skipWithout("redis-server") };
@@ -24,6 +25,7 @@ async function routes(backend, user, shown = user) {
     get,
     post,
     load,
+    cookie: headers.cookie,
     ask: (chat, id = "q", text = "Why?") => post("chat", { chat, id, text }),
     /** Waits until the answer is stored, and returns its reason or else its end, and its text. */
     ending: (chat) =>
@@ -65,6 +67,20 @@ test("a user cannot read, follow or stop another user's chat", options, async (t
   completion.write(5);
   completion.finish();
   assert.deepEqual(await ann.ending("one"), ["ok", completion.text]);
+});
+
+test("a logout revokes the tokens of one session, which do not contain its cookie", options, async (t) => {
+  const { backend, cluster } = await startExample(t);
+  const laptop = await routes(backend, "ann");
+  const phone = await routes(backend, "ann");
+  const { token: laptopToken } = await (await laptop.post("token")).json();
+  const { token: phoneToken } = await (await phone.post("token")).json();
+  const { sid } = JSON.parse(Buffer.from(laptopToken.split(".")[1], "base64url"));
+  assert.ok(!laptop.cookie.includes(sid));
+
+  assert.equal((await laptop.post("logout")).status, 204);
+  await assert.rejects(User.connect(cluster.nodes[0], laptopToken), /403/);
+  (await User.connect(cluster.nodes[0], phoneToken)).socket.close();
 });
 
 test("a malformed or oversized question is rejected, and nothing is stored", options, async (t) => {

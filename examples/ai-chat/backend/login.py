@@ -1,6 +1,7 @@
 """The session cookie, and the tokens with which a page connects to Wingbeat."""
 
 import asyncio
+import hashlib
 import os
 import secrets
 from typing import Annotated, Literal
@@ -38,6 +39,12 @@ def current_user(user: SessionUser, x_user: Annotated[str, Header()] = "") -> st
 User = Annotated[str, Depends(current_user)]
 
 
+def session_id(session: str) -> str:
+    # The page can read its token, so the token must not contain the cookie's secret. The hash of a random secret is a
+    # random ID of this login.
+    return hashlib.sha256(session.encode()).hexdigest()[:32]
+
+
 @router.get("/session")
 def describe_session(user: SessionUser) -> dict[str, str | None]:
     return {"user": user, "socketUrl": SOCKET_URL, "model": model.NAME}
@@ -60,9 +67,9 @@ async def log_out(user: User, session: Session) -> None:
 
     # In this order, the tabs that Wingbeat disconnects cannot get a new token.
     await asyncio.to_thread(end_session)
-    await api.revoke(user)
+    await api.revoke_session(user, session_id(session))
 
 
 @router.post("/token")
-def token(user: User) -> dict[str, str]:
-    return {"id": user, "token": sign_token(JWT_SECRET, user)}
+def token(user: User, session: Session) -> dict[str, str]:
+    return {"id": user, "token": sign_token(JWT_SECRET, user, session=session_id(session))}
