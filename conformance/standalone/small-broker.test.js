@@ -2,16 +2,13 @@
 // a million notes pass with the flags of the README, which takes a quarter of an hour, mostly for waiting.
 
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { writeFile } from "node:fs/promises";
-import { connect } from "node:net";
 import { describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
-import { holdPort } from "../kit/port.js";
+import { brokersFor, optionOf } from "../kit/brokers.js";
 import { eventually, limit } from "../kit/wait.js";
 import { api, inFlight, notes, serve, sign } from "./server.js";
+import { SMALL } from "./small-brokers.js";
 import { User } from "./user.js";
 
 const { share, count, bytes, inboxes, history, age } = process.env.WINGBEAT_ALL
@@ -19,40 +16,10 @@ const { share, count, bytes, inboxes, history, age } = process.env.WINGBEAT_ALL
   : { share: 4.2e6, count: 10_000, bytes: 1_000, inboxes: 1_000, history: "inbox:*=100/2s", age: 2_000 };
 const BATCH = 100;
 
-const REDIS_BYTES =
-  "local sum = 0 for _, key in ipairs(redis.call('KEYS', '*')) do sum = sum + redis.call('MEMORY', 'USAGE', key, 'SAMPLES', 0) end return sum";
-
-/** Each starts a broker that has `share` for the nodes. Only PostgreSQL has no limit that nodes could find. */
-const SMALL = {
-  async nats(t) {
-    const broker = await Broker.prepare(t, "nats");
-    const monitor = `127.0.0.1:${await holdPort()}`;
-    const config = `listen: "127.0.0.1:${broker.port}", http: "${monitor}", jetstream { store_dir: "${broker.folder}" }
-      accounts { shop { jetstream { max_file: ${2 * share} }, users: [{ user: shop }] } }, no_auth_user: shop\n`;
-    await writeFile(`${broker.folder}/nats.conf`, config);
-    broker.command = ["nats-server", "-c", "nats.conf"];
-    await broker.start();
-    return { broker, storedBytes: async () => (await (await fetch(`http://${monitor}/jsz`)).json()).bytes };
-  },
-
-  async redis(t) {
-    const broker = await Broker.start(t, "redis");
-    const ask = async (command) => `${await once(connect(broker.port, "127.0.0.1").end(`${command}\r\n`), "data")}`;
-    assert.equal(await ask(`CONFIG SET maxmemory ${2 * share}`), "+OK\r\n");
-    return { broker, storedBytes: async () => Number((await ask(`EVAL "${REDIS_BYTES}" 0`)).slice(1)) };
-  },
-
-  async postgres(t) {
-    const broker = await Broker.start(t, "postgres");
-    const storedBytes = async () => Number(await broker.sql("SELECT sum(pg_column_size(log)) FROM wingbeat.log"));
-    return { broker, storedBytes, variables: { WINGBEAT_SHARED_LOG_SIZE: `${share}` } };
-  },
-};
-
 describe(`a broker with ${share / 1e6} MB for the nodes`, { concurrency: true }, () => {
   for (const { name, skip } of brokersFor(Object.keys(SMALL), Object.keys(SMALL))) {
     test(`carries ${count} notes, and keeps a revocation: ${name}`, { timeout: limit.timeout + 8 * age, skip }, async (t) => {
-      const { broker, storedBytes, variables } = await SMALL[name](t);
+      const { broker, storedBytes, variables } = await SMALL[name](t, share);
       const flags = `--allow inbox:{sub} --history ${history} ${optionOf(name)} ${broker.url}`;
       const start = () => serve(t, flags, { WINGBEAT_API_RATE: "off", ...variables });
       const nodes = await Promise.all([start(), start()]);
