@@ -218,7 +218,7 @@ test("the log names the missing close alert of a body without a length", limit, 
 test("the log says for which other service a token was issued", limit, async (t) => {
   const url = `http://${await listen(t, answering(200, KEYS))}/`;
   const token = (claims, header = {}) => {
-    const parts = [{ alg: "RS256", kid: "a", ...header }, { sub: "7", iss: "https://us.test/v2.0", aud: "app", exp: now() + 600, ...claims }];
+    const parts = [{ alg: "RS256", kid: "a", ...header }, { sub: "7", iss: "https://us.test/v2.0", aud: "app", iat: now(), exp: now() + 600, ...claims }];
     const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
     return `${signed}.${signWithKey("sha256", Buffer.from(signed), pair.privateKey).toString("base64url")}`;
   };

@@ -207,7 +207,7 @@ describe("revocations", { concurrency: 4 }, () => {
       }
     });
 
-    test(`an expired revocation holds on later nodes, also if none ran when it expired: ${name}`, { ...limit, skip }, async (t) => {
+    test(`a revocation outlasts --revoke-for, also while no node runs: ${name}`, { ...limit, skip }, async (t) => {
       const flags = `${FLAGS} --revoke-for 2s ${optionOf(name)} ${(await Broker.start(t, name)).url}`;
       const [thief, removed, other] = ["7", "8", "9"].map((sub) => sign({ sub, iat: now() - 600 }));
       const first = await serve(t, flags);
@@ -216,11 +216,10 @@ describe("revocations", { concurrency: 4 }, () => {
       await pause(2_000);
       for (const signal of /** @type {const} */ (["SIGTERM", "SIGKILL"])) {
         const node = await serve(t, flags);
-        await assert.rejects(User.connect(node, thief), /403.*expired/);
-        await assert.rejects(User.connect(node, sign({ sub: "7", iat: undefined })), /403.*token is revoked/);
+        await assert.rejects(User.connect(node, thief), /403.*token is revoked/);
         const user = await User.connect(node, removed);
         assert.deepEqual([(await user.join("team:1")).status, (await user.join("team:2")).status], ["error", "ok"]);
-        for (const token of [other, sign({ sub: "9", iat: undefined }), sign({ sub: "7" })]) await member(node, token);
+        for (const token of [other, sign({ sub: "7" })]) await member(node, token);
         await node.stop(signal);
         assert.doesNotMatch(node.output, /ERROR/);
       }

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
 import { holdPort } from "../kit/port.js";
 import { stateFolder } from "../kit/program.js";
 import { randomNumbers } from "../kit/random.js";
@@ -81,7 +82,7 @@ describe("revocations in the state file", { concurrency: 2 }, () => {
     for (const id of [0, 1]) await assertRejected(third, oldToken(id));
   });
 
-  test("one that expires during a stop still holds, even after it has left the file", limit, async (t) => {
+  test("one that outlasts --revoke-for during a stop still holds", limit, async (t) => {
     const { flags } = stateFile(t);
     const first = await serve(t, flags);
     await api(first, "revoke", { id: 7 });
@@ -89,13 +90,47 @@ describe("revocations in the state file", { concurrency: 2 }, () => {
     await sleep(1_000);
     for (const revokeFor of ["1s", "1d"]) {
       const server = await serve(t, `${flags} --revoke-for ${revokeFor}`);
-      await assertRejected(server, oldToken(7), "expired");
-      await assertRejected(server, sign({ sub: 7, iat: undefined }));
-      for (const token of [sign({ sub: 7 }), oldToken(9), sign({ sub: 9, iat: undefined })]) await User.connect(server, token);
+      await assertRejected(server, oldToken(7));
+      for (const token of [sign({ sub: 7 }), oldToken(9)]) await User.connect(server, token);
       await api(server, "revoke", { id: 8 });
       await server.stop();
     }
   });
+
+  for (const { name, skip } of brokersFor(["nats", "redis", "postgres"])) {
+    test(`a node that gets a broker brings them along: ${name}`, { ...limit, skip }, async (t) => {
+      const { flags } = stateFile(t);
+      const alone = await serve(t, flags);
+      const revocations = [{ id: 7 }, { id: 8, topic: "team:1" }, { id: 9, session: "phone" }];
+      await Promise.all(revocations.map((body) => api(alone, "revoke", body)));
+      await alone.stop("SIGTERM");
+      const ofSession = (/** @type {string} */ sid) => sign({ sub: 9, sid, iat: now() - 600 });
+      const expectKept = async (/** @type {{ address: string }} */ node) => {
+        for (const token of [oldToken(7), ofSession("phone")]) await assertRejected(node, token);
+        for (const token of [sign({ sub: 7 }), ofSession("laptop")]) await User.connect(node, token);
+        const user = await User.connect(node, oldToken(8));
+        assert.deepEqual([(await user.join("team:1")).status, (await user.join("team:2")).status], ["error", "ok"]);
+      };
+
+      const broker = `${optionOf(name)} ${(await Broker.start(t, name)).url}`;
+      const other = await serve(t, `${FLAGS} ${broker}`);
+      const thief = await User.connect(other, oldToken(7));
+      const node = await serve(t, `${flags} ${broker}`);
+      await expectKept(node);
+      assert.equal(await thief.closed, 1001);
+      await Promise.all([node.stop("SIGTERM"), other.stop("SIGTERM")]);
+      await expectKept(await serve(t, `${FLAGS} ${broker}`));
+    });
+  }
+
+  for (const { name, skip } of brokersFor(["redis"], ["redis"])) {
+    test("a node with a broker creates no file", { ...limit, skip }, async (t) => {
+      const { path, flags } = stateFile(t);
+      const node = await serve(t, `${flags} ${optionOf(name)} ${(await Broker.start(t, name)).url}`);
+      assert.deepEqual(await api(node, "revoke", { id: 7 }), {});
+      assert.ok(!existsSync(path));
+    });
+  }
 
   test("a damaged file stops the start, and stays as it is", limit, async (t) => {
     const { path, flags } = stateFile(t);
@@ -277,7 +312,7 @@ test(`${KILLS} kills at random moments lose no confirmed revocation`, { timeout:
   const confirmed = [];
   let next = 0;
   for (let round = 0; round < KILLS; round++) {
-    // Every second server also summarizes expired revocations while it is killed.
+    // Every second server finds revocations that are older than its --revoke-for.
     const server = await serve(t, `${flags} --revoke-for ${round % 2 ? "1s" : "1d"}`, NO_LIMITS);
     const revoke = async () => {
       const id = next++;
@@ -291,12 +326,12 @@ test(`${KILLS} kills at random moments lose no confirmed revocation`, { timeout:
   }
   assert.ok(confirmed.length > 0);
   const server = await serve(t, flags, NO_LIMITS);
-  await inFlight(8, confirmed.length, (index) => assertRejected(server, sign({ sub: confirmed[index], iat: 1 }), "token"));
+  await inFlight(8, confirmed.length, (index) => assertRejected(server, sign({ sub: confirmed[index], iat: 1 })));
   t.diagnostic(`${confirmed.length} of ${next} revocations were confirmed`);
 });
 
 const long = { ...limit, skip: !process.env.WINGBEAT_ALL && "needs WINGBEAT_ALL" };
-test("with 100,000 revocations a server is ready within a second, and their space is freed when they expire", long, async (t) => {
+test("with 100,000 revocations a server is ready within a second", long, async (t) => {
   const { path, flags } = stateFile(t);
   const id = (/** @type {number} */ n) => `${(n * 7_919) % 100_000}`.padEnd(36, "-");
   const first = await serve(t, flags, NO_LIMITS);
@@ -309,12 +344,6 @@ test("with 100,000 revocations a server is ready within a second, and their spac
   const elapsed = performance.now() - start;
   t.diagnostic(`ready after ${Math.round(elapsed)} ms, with a file of ${fullBytes} bytes`);
   await assertRejected(second, oldToken(id(99_999)));
-  await second.stop();
-
-  await sleep(1_000);
-  const third = await serve(t, `${flags} --revoke-for 1s`);
-  await eventually("a revocation is stored", () => api(third, "revoke", { id: 7 }));
   assert.ok(fullBytes < 20e6, `${fullBytes} bytes`);
-  assert.ok(statSync(path).size < 100e3, `${statSync(path).size} bytes`);
   assert.ok(elapsed < 1_000, `${elapsed} ms`);
 });

@@ -74,7 +74,7 @@ test("each client sends a large token in both ways, over both transports", limit
 
 test("a number as sub keeps its digits, and the API takes it as it is", limit, async (t) => {
   const server = await serve(t, "--allow inbox:{sub}");
-  const large = await User.connect(server, sign(`{"sub": 123456789012345678901234, "exp": ${now() + 600}}`));
+  const large = await User.connect(server, sign(`{"sub": 123456789012345678901234, "iat": ${now()}, "exp": ${now() + 600}}`));
   assert.equal((await large.join("inbox:123456789012345678901234")).status, "ok");
   await api(server, "disconnect", '{"id": 123456789012345678901234}');
   assert.equal(await large.closed, 1001);
@@ -105,7 +105,7 @@ test("a key in a file or at a provider comes with its issuer and audience", limi
   await once(provider.listen(0, "127.0.0.1"), "listening");
   t.after(() => provider.close(() => rmSync(folder, { recursive: true })));
   const token = (claims) => {
-    const parts = [{ alg: "EdDSA", kid: "1" }, { sub: "7", exp: now() + 600, iss: "us", client_id: "shop", ...claims }];
+    const parts = [{ alg: "EdDSA", kid: "1" }, { sub: "7", iat: now(), exp: now() + 600, iss: "us", client_id: "shop", ...claims }];
     const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
     return `${signed}.${signWithKey(null, Buffer.from(signed), privateKey).toString("base64url")}`;
   };
@@ -125,25 +125,45 @@ test("a revocation refuses earlier tokens in a connect, a join and a renewal", l
   await api(server, "revoke", { id: 7 });
   const returned = await User.connect(server, sign({ sub: "7" }));
   assert.equal(await user.closed, 1001);
-  for (const token of [old, sign({ sub: "7", iat: undefined })]) {
-    await assert.rejects(User.connect(server, token), /403.*token is revoked/);
-    assert.equal((await (await fetch(`${server.url}/socket/longpoll?vsn=2.0.0&token=${token}`)).json()).status, 403);
-    assert.equal((await returned.join("doc:1", { token })).reason, "token is revoked");
-    assert.equal((await returned.renew(token)).reason, "token is revoked");
-  }
+  await assert.rejects(User.connect(server, old), /403.*token is revoked/);
+  assert.equal((await (await fetch(`${server.url}/socket/longpoll?vsn=2.0.0&token=${old}`)).json()).status, 403);
+  assert.equal((await returned.join("doc:1", { token: old })).reason, "token is revoked");
+  assert.equal((await returned.renew(old)).reason, "token is revoked");
   await User.connect(server, other);
 });
 
-test("after --revoke-for, a revoked token counts as expired", limit, async (t) => {
-  const [server, token] = [await serve(t, "--revoke-for 3s"), sign({ sub: "7" })];
-  const start = performance.now();
-  await api(server, "revoke", { id: "7" });
-  const refusal = () => User.connect(server, token).then(() => "accepted", String);
-  await eventually("the revocation has expired", async () => !(await refusal()).includes("token is revoked"));
-  assert.match(await refusal(), /403.*expired/);
-  assert.ok(performance.now() - start > 2_900);
-  await server.untilPrints(/rejected a token as expired.*--revoke-for/);
-  assert.equal((await call(await serve(t, "--revoke-for off"), "revoke", { id: "7" })).status, 404);
+/** A token that would be valid if it had an `iat`. */
+const undated = () => sign({ sub: "7", iat: undefined, topics: { "doc:1": ["join"] } });
+
+/** Checks that a server rejects a token without `iat` wherever a client can send it. @param {{ address: string, url: string }} server */
+async function assertNeedsIat(server) {
+  const token = undated();
+  await assert.rejects(User.connect(server, token), /403.*iat.*--revoke-for off/);
+  assert.equal((await (await fetch(`${server.url}/socket/longpoll?vsn=2.0.0&token=${token}`)).json()).status, 403);
+  assert.equal((await fetch(`${server.url}/socket/sse?topic=doc:1&token=${token}`)).status, 403);
+  const user = await User.connect(server, sign({ sub: "7" }));
+  assert.match((await user.join("doc:1", { token })).reason, /iat.*--revoke-for off/);
+  assert.match((await user.renew(token)).reason, /iat.*--revoke-for off/);
+}
+
+test("a server with an API key rejects a token without iat before any revocation", limit, async (t) => {
+  await assertNeedsIat(await serve(t, ""));
+});
+
+for (const { name, skip } of brokersFor(["redis"], ["redis"])) {
+  test("a node with a broker rejects a token without iat, even if it has no API key", { ...limit, skip }, async (t) => {
+    await assertNeedsIat(await serve(t, `${optionOf(name)} ${(await Broker.start(t, name)).url}`, { WINGBEAT_API_KEY: "" }));
+  });
+}
+
+test("a token needs no iat where nothing can revoke it", limit, async (t) => {
+  const [withoutRevocations, withoutApi] = [await serve(t, "--revoke-for off"), await serve(t, "", { WINGBEAT_API_KEY: "" })];
+  for (const server of [withoutRevocations, withoutApi]) {
+    await User.connect(server, undated());
+    const user = await User.connect(server, sign({ sub: "7" }));
+    assert.equal((await user.join("doc:1", { token: undated() })).status, "ok");
+  }
+  assert.equal((await call(withoutRevocations, "revoke", { id: "7" })).status, 404);
 });
 
 test("too many revocations are refused, and push out no earlier one", limit, async (t) => {
