@@ -10,7 +10,8 @@ import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
 import { client } from "../kit/clients.js";
 import { FaultyProxy } from "../kit/proxy.js";
 import { eventually, limit } from "../kit/wait.js";
-import { api, serve, sign, startBackend } from "../standalone/server.js";
+import { cutoffOf, flood, SMALL_SHARE, spaceIn } from "../standalone/cutoff.js";
+import { api, call, now, serve, sign, startBackend } from "../standalone/server.js";
 import { User } from "../standalone/user.js";
 
 const folder = process.env.WINGBEAT_EARLIER_RELEASE ?? "";
@@ -20,9 +21,9 @@ const NAMES = ["nats", "redis", "postgres"];
 const note = (n) => ({ topic: "inbox:ann", event: "note", payload: { n } });
 
 /** Starts a broker, and returns the functions that start a node of each release. */
-async function prepare(t, name, variables = {}, path = "") {
+async function prepare(t, name, variables = {}) {
   const broker = await Broker.start(t, name);
-  const flags = `--allow inbox:{sub} --history inbox:*=5/1h/4MiB ${optionOf(name)} ${broker.url}${path}`;
+  const flags = `--allow inbox:{sub} --history inbox:*=5/1h/4MiB ${optionOf(name)} ${broker.url}`;
   return { startOld: () => serve(t, flags, variables, earlier), startNew: () => serve(t, flags, variables) };
 }
 
@@ -56,18 +57,51 @@ async function expectKept(node, tokens, at) {
 
 if (!folder) test("an earlier standalone server is replaced", { skip: "needs `wingbeat` in WINGBEAT_EARLIER_RELEASE" });
 
+/** Checks that the changelog has the upgrade step that starts with these words. @param {string} step */
+function expectStep(step) {
+  assert.ok(readFileSync(new URL("../../CHANGELOG.md", import.meta.url), "utf8").includes(step), step);
+}
+
 // The deliberate breaks of a deploy. Each test is named after its upgrade step, and follows it.
 for (const { skip } of folder ? brokersFor(["redis"], ["redis"]) : []) {
-  const step = "If your Redis URL has a database number other than 0";
-  test(`${step}, all nodes stop first, and the new ones find the stored data`, { ...limit, skip }, async (t) => {
-    assert.ok(readFileSync(new URL("../../CHANGELOG.md", import.meta.url), "utf8").includes(step));
-    const { startOld, startNew } = await prepare(t, "redis", {}, "/3");
-    const old = await startOld();
-    const { at } = await visit(old, {});
-    const token = await revoke(old, "early");
-    for (const n of [1, 2]) await api(old, "broadcast", note(n));
+  const step = "If your tokens have no `iat`";
+  test(`${step}, new nodes reject them until you add it or disable revocations`, { ...limit, skip }, async (t) => {
+    expectStep(step);
+    const undated = sign({ sub: "ann", iat: undefined });
+    const { startOld, startNew } = await prepare(t, "redis");
+    const [old, node] = [await startOld(), await startNew()];
+    await User.connect(old, undated);
+    await assert.rejects(User.connect(node, undated), /403.*iat/);
+    for (const server of [old, node]) await User.connect(server, sign({ sub: "ann" }));
+    const withoutRevocations = await prepare(t, "redis", { WINGBEAT_REVOKE_FOR: "off" });
+    await User.connect(await withoutRevocations.startNew(), undated);
+  });
+}
+
+for (const { name, skip } of folder ? brokersFor(NAMES, NAMES) : []) {
+  const step = "If you want to log out single sessions";
+  test(`${step}, the call fails until the last old node has stopped: ${name}`, { ...limit, skip }, async (t) => {
+    expectStep(step);
+    const { startOld, startNew } = await prepare(t, name);
+    const [old, node] = [await startOld(), await startNew()];
+    const [phone, laptop] = ["phone", "laptop"].map((sid) => sign({ sub: "ann", sid, iat: now() - 5 }));
+    const logout = { id: "ann", session: "phone" };
+    const refused = await call(node, "revoke", logout);
+    assert.match(`${refused.status} ${await refused.text()}`, /^503 .*nothing was revoked.*cannot revoke one session/);
+    assert.equal((await call(old, "revoke", logout)).status, 400);
+    for (const server of [old, node]) await User.connect(server, phone);
+
     await old.stop("SIGTERM");
-    await expectKept(await startNew(), [token], at);
+    await eventually("the call succeeds", () => api(node, "revoke", logout));
+    await assert.rejects(User.connect(node, phone), /token is revoked/);
+    await User.connect(node, laptop);
+
+    // Before a rollback, the logout is repeated without its session.
+    await api(node, "revoke", { id: "ann" });
+    const rolledBack = await startOld();
+    await assert.rejects(User.connect(rolledBack, phone), /token is revoked/);
+    await User.connect(rolledBack, sign({ sub: "ann", sid: "tablet" }));
+    assert.doesNotMatch(rolledBack.output + node.output, /malformed|ERROR/);
   });
 }
 
@@ -104,7 +138,6 @@ for (const { name, skip } of folder ? brokersFor(NAMES, NAMES) : []) {
     socket.connect();
     inbox.join();
     await eventually("the page has joined", () => heard.length === 1);
-    // The old node has given no position, so the first move ends in a reload. Later moves lose nothing.
     for (const [n, next] of [node, old, node].entries()) {
       proxy.target = () => undefined;
       proxy.cut();
@@ -113,7 +146,7 @@ for (const { name, skip } of folder ? brokersFor(NAMES, NAMES) : []) {
       proxy.target = next.address;
       await eventually("the page is up to date", () => heard.length >= n + 2);
     }
-    assert.deepEqual(heard, ["load", "load", 1, 2]);
+    assert.deepEqual(heard, ["load", 0, 1, 2]);
     assert.doesNotMatch(old.output + node.output, /has none|malformed|ERROR/);
   });
 
@@ -125,7 +158,6 @@ for (const { name, skip } of folder ? brokersFor(NAMES, NAMES) : []) {
     const bob = await User.connect(old, sign({ sub: "bob", topics }));
     for (const user of [ann, bob]) await user.join("doc:1");
     const state = "x".repeat(1_022);
-    assert.equal((await bob.push("doc:1", "phx_presence", { state })).status, "error");
     assert.equal((await ann.push("doc:1", "phx_presence", { state })).status, "ok");
     await bob.first("doc:1", "presence_diff", ({ joins }) => joins.ann?.metas[0].phx_state === state);
     assert.doesNotMatch(old.output, /malformed|ERROR/);
@@ -186,6 +218,29 @@ for (const { name, skip } of folder ? brokersFor(NAMES, NAMES) : []) {
       assert.ok(user.all("inbox:bob", "phx_history").every(({ state }) => state !== "gap"));
     }
     for (const node of [...nodes, await startOld(), await startNew()]) await expectKept(node, tokens, at);
+  });
+
+  test(`${release} enforces the cutoff of a new node`, { ...limit, skip }, async (t) => {
+    const variables = { WINGBEAT_REVOKE_FOR: "1s", WINGBEAT_SHARED_LOG_SIZE: `${SMALL_SHARE}`, WINGBEAT_METRICS: "0" };
+    const { startOld, startNew } = await prepare(t, name, { ...variables, WINGBEAT_API_RATE: "off" });
+    const node = await startNew();
+    const [thief, device] = ["thief", "device"].map((sub) => sign({ sub, iat: now() - 600 }));
+    await api(node, "revoke", { id: "thief" });
+    await flood(node, 1.1 * spaceIn(SMALL_SHARE));
+    await eventually("a revocation is evicted", () => cutoffOf(node));
+    const expectCutoff = async (server) => {
+      for (const token of [thief, device]) await assert.rejects(User.connect(server, token), /403.*token has expired/);
+      await User.connect(server, sign({ sub: "thief" }));
+      assert.doesNotMatch(server.output, /malformed|ERROR/);
+    };
+    const old = await startOld();
+    for (const server of [old, node]) await expectCutoff(server);
+
+    // The old node alone must keep the cutoff while the log drops all that the new node has written.
+    await node.stop("SIGTERM");
+    await fill(old, (3 * SMALL_SHARE) >> 20);
+    await old.stop("SIGTERM");
+    for (const start of [startNew, startOld]) await expectCutoff(await start());
   });
 
   test(`${release} enforces a revocation for several topics`, { ...limit, skip }, async (t) => {

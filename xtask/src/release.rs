@@ -9,7 +9,7 @@ use crate::workspace::{Failure, Workspace};
 
 /// The commit or tag of the last release. Programs that follow its docs must keep working, and its nodes must work
 /// alongside current ones.
-pub(crate) const LAST_RELEASE: &str = "399604a6069d947498a68609a42dc5c2a2b3567f";
+pub(crate) const LAST_RELEASE: &str = "7aafdab7973620d61501198ce6b6011a506a8d81";
 
 const DOC: [&str; 6] = ["doc", "--workspace", "--lib", "--no-deps", "--all-features", "--locked"];
 
