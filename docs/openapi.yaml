@@ -345,9 +345,9 @@ components:
         - $ref: "#/components/schemas/Name"
         - { type: integer, minimum: 0 }
     Session:
-      description: The `sid` of the session's tokens, in at most 255 bytes of UTF-8. A number counts as its digits. The call rejects the session's tokens that are issued up to 60 seconds after it, and the user's earlier tokens without `sid`. The user's other sessions stay connected. The server returns 503, and revokes nothing, while it knows a node that cannot enforce this.
+      description: The `sid` of the session's tokens. A number counts as its digits. The call rejects the session's tokens that are issued up to 60 seconds after it, and the user's earlier tokens without `sid`. The user's other sessions stay connected. The server returns 503, and revokes nothing, while it knows a node that cannot enforce this.
       anyOf:
-        - { type: string, minLength: 1, maxLength: 255 }
+        - $ref: "#/components/schemas/Name"
         - { type: integer, minimum: 0 }
     Topic:
       type: string

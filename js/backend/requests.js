@@ -12,7 +12,6 @@ import { classOf } from "../wingbeat/json.js";
 export const MAX_ITEMS = 1000;
 
 const MAX_NAME_CHARACTERS = 1024;
-const MAX_SESSION_BYTES = 255;
 
 const RESERVED_TOPIC = /^(phx_|phoenix$)/;
 const RESERVED_EVENT =
@@ -74,12 +73,7 @@ export function revoke(users) {
 
 /** @param {unknown} user @param {unknown} session */
 export function revokeSession(user, session) {
-  const fields = { id: id(user), session: sessionId(session) };
-  const bytes = utf8Length(fields.session);
-  if (bytes === 0 || bytes > MAX_SESSION_BYTES) {
-    throw invalid(`session: expected 1 to ${MAX_SESSION_BYTES} bytes, found ${bytes}`);
-  }
-  return post("revoke", fields);
+  return post("revoke", { id: id(user), session: name("session", sessionId(session)) });
 }
 
 /** @param {unknown} users @param {unknown} topics */

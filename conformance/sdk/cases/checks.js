@@ -77,7 +77,7 @@ const BAD_FORMS = [
   [/characters/, ["", TOO_LONG].flatMap(usesOfName)],
   [/is reserved/, [...RESERVED_TOPICS.flatMap(usesOfTopic), ...RESERVED_EVENTS.flatMap(usesOfEvent)]],
   [/pattern/, ["room:*", "*", "org:*:news", "inbox:{sub}", "org:{org_id}:news"].map(revocationOf)],
-  [/session: .*255 bytes/, ["", "ë".repeat(128)].map((session) => ["revokeSession", "checks", session])],
+  [/session: .*characters/, ["", TOO_LONG].map((session) => ["revokeSession", "checks", session])],
   [/nesting/, usesOfPayload(nested(101))],
   [/messages\[0\]/, [["batch", [{ topic: "checks:1", event: "news", data: {} }]]]],
   [
@@ -104,7 +104,7 @@ const GOOD_FORMS = [
   ["broadcast", "room:*", "news"],
   ["kick", "checks", "room:*"],
   ["disconnect", -7],
-  ["revokeSession", "checks", `${"ë".repeat(127)}x`],
+  ["revokeSession", "checks", LONGEST],
   ...[null, [], nested(100), { text: "{[".repeat(200) }, { list: Array(200).fill({}) }].flatMap(usesOfPayload),
   ...usesOfPayload({ cut: "🐦".slice(0, 1) }),
   ["broadcast", names("checks:", 1000), "news"],

@@ -5,12 +5,11 @@ Each check raises the error that the server would return. Limits that depend on 
 
 import re
 
-from wingbeat._arguments import identifier, text
+from wingbeat._arguments import text
 from wingbeat._error import WingbeatError
 
 MAX_ITEMS = 1_000
 _MAX_NAME_CHARACTERS = 1_024
-_MAX_SESSION_BYTES = 255
 _RESERVED_EVENT_PREFIXES = ("phx_", "chan_reply_")
 _RESERVED_EVENTS = {
     "disconnect",
@@ -39,15 +38,6 @@ def name(field: str, value: object) -> str:
     characters = text(field, value)
     if not 1 <= len(characters) <= _MAX_NAME_CHARACTERS:
         raise invalid(field, f"expected 1 to {_MAX_NAME_CHARACTERS} characters, found {len(characters)}")
-    return characters
-
-
-def session(value: object) -> str:
-    characters = identifier("session", value)
-    # A lone surrogate takes three bytes, as does the U+FFFD that the server reads in its place.
-    size = len(characters.encode(errors="surrogatepass"))
-    if not 1 <= size <= _MAX_SESSION_BYTES:
-        raise invalid("session", f"expected 1 to {_MAX_SESSION_BYTES} bytes, found {size}")
     return characters
 
 

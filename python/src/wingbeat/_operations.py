@@ -12,7 +12,7 @@ from typing import Any, TypeAlias, TypeVar
 from urllib.parse import quote, urlencode
 
 from wingbeat import _names as names
-from wingbeat._arguments import SURROGATE, is_list, texts, user_id, user_ids, wrong_type
+from wingbeat._arguments import SURROGATE, identifier, is_list, texts, user_id, user_ids, wrong_type
 from wingbeat._error import WingbeatError
 from wingbeat._json import TOO_DEEP, Encoder, to_json, why_unreadable
 from wingbeat._lifecycle import UNKNOWN_ID, State, Ticket, new_id, parse_states, parse_target, stop_reason
@@ -79,7 +79,8 @@ def revoke(users: object) -> Operation[None]:
 
 
 def revoke_session(user: object, session: object) -> Operation[None]:
-    yield from _revocation({"id": _id(user), "session": names.session(session)})
+    session_id = names.name("session", identifier("session", session))
+    yield from _revocation({"id": _id(user), "session": session_id})
 
 
 def revoke_topics(users: object, topics: object) -> Operation[None]:

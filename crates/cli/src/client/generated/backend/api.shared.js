@@ -362,7 +362,6 @@ function notJson(found, key, advice) {
 // backend/requests.js
 const MAX_ITEMS = 1e3;
 const MAX_NAME_CHARACTERS = 1024;
-const MAX_SESSION_BYTES = 255;
 const RESERVED_TOPIC = /^(phx_|phoenix$)/;
 const RESERVED_EVENT = /^(phx_|chan_reply_|(disconnect|heartbeat|reauth|presence_(state|diff|count)|wingbeat_dropped)$)/;
 const PATTERN = /\*(:|$)|\{[0-9a-f-]*[^0-9a-f{}-][^{}]*\}/i;
@@ -423,13 +422,10 @@ function revoke(users) {
 	return ids.length === 0 ? void 0 : post("revoke", { ids });
 }
 function revokeSession(user, session) {
-	const fields = {
+	return post("revoke", {
 		id: id(user),
-		session: sessionId(session)
-	};
-	const bytes = utf8Length(fields.session);
-	if (bytes === 0 || bytes > MAX_SESSION_BYTES) throw invalid(`session: expected 1 to ${MAX_SESSION_BYTES} bytes, found ${bytes}`);
-	return post("revoke", fields);
+		session: name("session", sessionId(session))
+	});
 }
 function revokeTopics(users, topics) {
 	const ids = [...new Set(oneOrMany(users, id))];
