@@ -1,4 +1,4 @@
-// Packs what a broker has stored into a fixture, and starts a broker with the data of a fixture.
+// Packs what a broker or a state file has stored into a fixture, and starts a broker with the data of a fixture.
 
 import { execFile } from "node:child_process";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
@@ -15,6 +15,13 @@ import { dump } from "../kit/postgres.js";
 /** @typedef {"nats" | "redis" | "postgres"} Name */
 
 /**
+ * @typedef {object} Revoked
+ * @property {number} issuedAt the `iat` of tokens that the revocations cover
+ * @property {string[]} loggedOut users whose tokens are revoked
+ * @property {string[]} removed users whose tokens are revoked for the topic
+ */
+
+/**
  * What a release has given to its clients or confirmed to its backend. Fields that the release lacks are left out.
  * @typedef {object} Record
  * @property {string} position from before the first message
@@ -23,6 +30,7 @@ import { dump } from "../kit/postgres.js";
  * @property {number} [issuedAt] the `iat` of tokens that the revocations cover
  * @property {string[]} [loggedOut] users whose tokens are revoked
  * @property {string[]} [removed] users whose tokens are revoked for the topic
+ * @property {Revoked} [summarized] revocations that had expired, and of which only a summary is left
  * @property {string} [room] a room that its owner never released
  */
 
@@ -30,7 +38,8 @@ export const FIXTURES = fileURLToPath(new URL("fixtures", import.meta.url));
 export const TOPIC = "log:stored";
 
 /** Fixtures keep their timestamps, so messages and revocations last for a century. */
-export const FLAGS = "--allow log:* --history log:*=1000/36500d --history filler=1/36500d --revoke-for 36500d";
+export const flagsWith = (revokeFor = "36500d") =>
+  `--allow log:* --history log:*=1000/36500d --history filler=1/36500d --revoke-for ${revokeFor}`;
 
 const tar = (/** @type {string[]} */ ...args) => promisify(execFile)("tar", args);
 
@@ -43,6 +52,11 @@ const tar = (/** @type {string[]} */ ...args) => promisify(execFile)("tar", args
  */
 export async function pack(t, broker, record, file) {
   const folder = broker instanceof Database ? await dumpToFolder(t, broker) : await stop(broker);
+  await packFolder(folder, record, file);
+}
+
+/** Writes a folder and the record to a fixture. @param {string} folder @param {Partial<Record>} record @param {string} file */
+export async function packFolder(folder, record, file) {
   await writeFile(join(folder, "record.json"), JSON.stringify(record, null, 2));
   await tar("--create", "--xz", "--owner=0", "--group=0", "--numeric-owner", "--file", file, "--directory", folder, ".");
 }
@@ -58,10 +72,16 @@ export async function unpack(t, name, file) {
   const broker = await Broker.start(t, name);
   if (broker instanceof Broker) await broker.kill().then(() => broker.erase());
   const folder = broker instanceof Broker ? broker.folder : await temporaryFolder(t);
-  await tar("--extract", "--file", file, "--directory", folder);
+  const record = await unpackInto(folder, file);
   if (broker instanceof Broker) await broker.start();
   else await broker.sql(await readFile(join(folder, "dump.sql"), "utf8"));
-  return { url: broker.url, record: JSON.parse(await readFile(join(folder, "record.json"), "utf8")) };
+  return { url: broker.url, record };
+}
+
+/** Extracts a fixture, and returns its record. @param {string} folder @param {string} file @returns {Promise<Record>} */
+export async function unpackInto(folder, file) {
+  await tar("--extract", "--file", file, "--directory", folder);
+  return JSON.parse(await readFile(join(folder, "record.json"), "utf8"));
 }
 
 /** Returns the folder with the broker's files. @param {Broker} broker */

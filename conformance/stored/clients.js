@@ -8,7 +8,7 @@ import { createInterface } from "node:readline";
 import { optionOf } from "../kit/brokers.js";
 import { eventually } from "../kit/wait.js";
 import { Node } from "../nodes/cluster.js";
-import { sign } from "../standalone/server.js";
+import { now, sign } from "../standalone/server.js";
 import { User } from "../standalone/user.js";
 import { TOPIC, temporaryFolder } from "./archive.js";
 
@@ -37,6 +37,30 @@ export async function readEvents(node, lastId, isLast) {
   }
   response.on("error", () => {}).destroy();
   return events;
+}
+
+/**
+ * Checks that a node rejects the revoked tokens, and accepts the later tokens of these users and those of others.
+ * @param {{ address: string }} node
+ * @param {Partial<import("./archive.js").Record>} record
+ */
+export async function expectRevocations(node, record) {
+  const joinAs = async (/** @type {string} */ sub, /** @type {number} */ iat) => {
+    const user = await User.connect(node, sign({ sub, iat }));
+    const { status } = await user.join(TOPIC);
+    user.socket.close();
+    return status;
+  };
+  const kinds = [
+    { ...record, reason: /token is revoked/ },
+    { ...record.summarized, reason: /token has expired/ },
+  ];
+  for (const { issuedAt = now(), loggedOut = [], removed = [], reason } of kinds) {
+    for (const sub of loggedOut) await assert.rejects(joinAs(sub, issuedAt), reason, sub);
+    for (const sub of removed) assert.equal(await joinAs(sub, issuedAt), "error", sub);
+    for (const sub of [...loggedOut, ...removed]) assert.equal(await joinAs(sub, now()), "ok", sub);
+    assert.equal(await joinAs("bystander", issuedAt), "ok");
+  }
 }
 
 /**

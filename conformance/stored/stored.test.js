@@ -1,16 +1,16 @@
-// Tests that today's nodes open what each release has stored in NATS, Redis and PostgreSQL.
+// Tests that today's nodes open what each release has stored in NATS, Redis, PostgreSQL and the state file.
 
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 
-import { ALL_BROKERS, optionOf } from "../kit/brokers.js";
+import { ALL_BROKERS, Broker, optionOf } from "../kit/brokers.js";
 import { eventually, limit } from "../kit/wait.js";
 import { api, serve, sign } from "../standalone/server.js";
 import { User } from "../standalone/user.js";
-import { FIXTURES, FLAGS, TOPIC, unpack } from "./archive.js";
-import { ownRoom, readEvents } from "./clients.js";
+import { FIXTURES, flagsWith, TOPIC, temporaryFolder, unpack, unpackInto } from "./archive.js";
+import { expectRevocations, ownRoom, readEvents } from "./clients.js";
 
 const UNREADABLE = /malformed|cannot be read|unknown (version|format)|panicked/i;
 
@@ -30,24 +30,51 @@ async function expectMessages(node, { position, eventId, messages }) {
   assert.deepEqual(ofTopic(events).map(({ data }) => JSON.parse(data).payload), messages.map(({ payload }) => payload));
 }
 
-async function expectRevocations(node, { issuedAt, loggedOut = [], removed = [] }) {
-  const connect = (sub) => User.connect(node, sign({ sub, iat: issuedAt }));
-  const join = async (sub) => (await (await connect(sub)).join(TOPIC)).status;
-  for (const sub of loggedOut) await assert.rejects(connect(sub), /token is revoked/, sub);
-  for (const sub of removed) assert.equal(await join(sub), "error", sub);
-  assert.equal(await join("bystander"), "ok");
+/** The second node finds revocations that are older than its `--revoke-for`, and must keep them all the same. */
+const ROUNDS = [{ n: 10 }, { n: 11, revokeFor: "1s" }, { n: 12 }];
+
+/** @param {string} release @param {string} file */
+function testStateFile(release, file) {
+  test(`the state file of ${release} opens whole, also after it has been added to`, limit, async (t) => {
+    const folder = await temporaryFolder(t);
+    const record = await unpackInto(folder, file);
+    for (const { n, revokeFor } of ROUNDS) {
+      const node = await serve(t, `${flagsWith(revokeFor)} --state ${join(folder, "state.db")}`);
+      await expectRevocations(node, record);
+      await api(node, "revoke", { id: `added-${n}` });
+      record.loggedOut.push(`added-${n}`);
+      await node.stop("SIGTERM");
+      assert.doesNotMatch(node.output, UNREADABLE);
+    }
+  });
+
+  const { skip } = ALL_BROKERS.find(({ name }) => name === "redis");
+  test(`a node brings the state file of ${release} into its new broker`, { ...limit, skip }, async (t) => {
+    const folder = await temporaryFolder(t);
+    const record = await unpackInto(folder, file);
+    const flags = `${flagsWith()} --redis ${(await Broker.start(t, "redis")).url}`;
+    for (const state of [join(folder, "state.db"), "off"]) {
+      const node = await serve(t, `${flags} --state ${state}`);
+      await expectRevocations(node, record);
+      await node.stop("SIGTERM");
+    }
+  });
 }
 
 // Most of the time goes into waiting for the lease of the recorded node to end.
 describe("stored data", { concurrency: 4 }, () => {
   for (const file of readdirSync(FIXTURES)) {
     const [, release, name] = file.match(/^(.*)-(\w+)\.tar\.xz$/);
+    if (name === "file") {
+      testStateFile(release, join(FIXTURES, file));
+      continue;
+    }
     const { skip } = ALL_BROKERS.find((broker) => broker.name === name);
 
     test(`what ${release} has stored in ${name} opens whole, also after it has been added to`, { ...limit, skip }, async (t) => {
       const { url, record } = await unpack(t, name, join(FIXTURES, file));
-      for (const n of [10, 11]) {
-        const node = await serve(t, `${FLAGS} ${optionOf(name)} ${url}`);
+      for (const { n, revokeFor } of ROUNDS) {
+        const node = await serve(t, `${flagsWith(revokeFor)} ${optionOf(name)} ${url}`);
         await expectMessages(node, record);
         await expectRevocations(node, record);
         const message = { event: "said", payload: { n } };

@@ -146,7 +146,7 @@ pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
     together(outcomes)
 }
 
-/// Opens the fixtures of what releases have stored in brokers.
+/// Opens the fixtures of what releases have stored in brokers and state files.
 pub(crate) fn stored(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut node = node_test(workspace, "stored");
     node.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?);

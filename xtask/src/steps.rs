@@ -246,7 +246,7 @@ pub(crate) const STEPS: &[Step] = &[
         "the guide's promises on each transport, client and broker (--all: large crowds)")
         .needs(&[BROKERS, POSTGRES, PAGES, PYTHON_PACKAGE, &[Tool::Python("conformance/sse")]]),
     Step::new("stored", Waits, conformance::stored,
-        "what each release has stored in NATS, Redis and PostgreSQL opens whole").needs(&[BROKERS, POSTGRES, NPM]),
+        "what each release has stored in a broker or a state file opens whole").needs(&[BROKERS, POSTGRES, NPM]),
     Step::new("nodes", MeasuresTime, conformance::nodes,
         "several nodes on each broker, and the tests of the kit (--all: large crowds)")
         .needs(&[BROKERS, POSTGRES, PROXIES, CHROMIUM, NPM]),
