@@ -182,6 +182,9 @@ impl Socket {
     ///
     /// Returns [`PushError::Disconnected`] if there is no connection. The next connection then uses a fresh token.
     ///
+    /// Returns [`PushError::Lost`] if the server closes the connection, which a Rust server does if the new token
+    /// changes the user's permissions. The socket then reconnects with the new token.
+    ///
     /// Returns [`PushError::UserChanged`] if the token belongs to a different user. The socket then reconnects as that
     /// user.
     pub async fn reauth(&self) -> Result<(), PushError> {

@@ -70,21 +70,6 @@ pub fn ask_for_credentials<C: Channel>(cx: &mut Context<C>) {
     cx.ask_for_credentials();
 }
 
-/// Whether the running `join` is a repetition for a renewed socket.
-pub fn is_repeating_join<C: Channel>(cx: &Context<C>) -> bool {
-    cx.is_repeating_join()
-}
-
-/// Records the membership that `join` has in a room.
-pub fn note_seat<C: Channel>(cx: &mut Context<C>, seat: Weak<dyn Any + Send + Sync>, meta: Payload) {
-    cx.note_seat(seat, meta);
-}
-
-/// The membership that the earlier `join` had in a room, if it has the same `meta`.
-pub fn take_earlier_seat<C: Channel>(cx: &mut Context<C>, meta: &Payload) -> Option<Arc<dyn Any + Send + Sync>> {
-    cx.take_earlier_seat(meta)
-}
-
 /// Whether a topic looks like a pattern.
 #[must_use]
 pub fn is_pattern(topic: &str) -> bool {

@@ -33,10 +33,6 @@ use crate::slot::{OfferResult, RoomSlot, WithdrawGuard};
 /// before it returns. If the server can't deliver a broadcast, or if it ends the room, the channel closes with
 /// `phx_error`.
 ///
-/// If a [renewal](wingbeat_channels::Socket::reauth) repeats `join` with the same `meta`, the member stays in the room,
-/// and the snapshot is an empty object. With a different `meta`, this function returns an error, and the client
-/// rejoins.
-///
 /// This function does not compile for a channel that [intercepts](Channel::INTERCEPT) broadcasts, because intercepting
 /// would change their order. Use [`RoomContext::push`](crate::RoomContext::push) for messages that only some members
 /// may see.
@@ -52,34 +48,16 @@ pub async fn enter<R: Room>(
     meta: impl IntoPayload,
 ) -> Result<(Membership<R>, Payload), Refusal> {
     let recipient = recipient(cx);
-    let meta = meta.into_payload().map_err(Refusal::internal)?;
-    let (seat, snapshot) = if hooks::is_repeating_join(cx) {
-        // A new member would need a snapshot, which the client can get only by rejoining.
-        let seat = hooks::take_earlier_seat(cx, &meta).and_then(|seat| seat.downcast().ok());
-        (seat.ok_or_else(|| Refusal::reason("the member's meta has changed"))?, Payload::empty())
-    } else {
-        let (stay, snapshot) = enter_as_new_member::<R>(cx, meta.clone(), &recipient).await?;
-        (Arc::new(Seat { stay, recipient }), snapshot)
-    };
-    hooks::note_seat(cx, Arc::<Seat>::downgrade(&seat), meta);
-    Ok((Membership { seat, forwarder: None, line: None, room: PhantomData }, snapshot))
-}
-
-async fn enter_as_new_member<R: Room>(
-    cx: &mut Context<impl Channel>,
-    meta: Payload,
-    recipient: &Recipient,
-) -> Result<(MembershipGuard, Payload), Refusal> {
     let member = Member {
         // A placeholder: `join` gives the member a new id for each attempt.
         id: 0,
         socket_id: cx.socket_id().map(Into::into),
-        meta,
+        meta: meta.into_payload().map_err(Refusal::internal)?,
     };
     let search = Search::new::<R>(cx.endpoint(), cx.topic().clone())?;
-    let entered = timeout(search.kind.options.timeout, join(search, member, recipient)).await;
+    let entered = timeout(search.kind.options.timeout, join(search, member, &recipient)).await;
     let (snapshot, stay) = entered.map_err(|_| ServerRefusal::Unavailable)??;
-    Ok((stay, snapshot))
+    Ok((Membership { stay, recipient, forwarder: None, line: None, room: PhantomData }, snapshot))
 }
 
 fn recipient<C: Channel>(cx: &Context<C>) -> Recipient {
@@ -173,21 +151,16 @@ async fn join(
 /// ```
 #[must_use = "the channel must keep its membership, or it leaves the room"]
 pub struct Membership<R> {
-    seat: Arc<Seat>,
-    /// Set if the channel sends its pushes ahead.
-    forwarder: Option<Arc<dyn PushForwarder>>,
-    /// Set if the room is on this node, and the channel sends its pushes ahead.
-    line: Option<Arc<LocalLine>>,
-    room: PhantomData<fn() -> R>,
-}
-
-/// The part of a membership that continues when a renewal repeats the channel's `join`.
-struct Seat {
     /// Keeps the member in the room, until it is dropped.
     stay: MembershipGuard,
     /// The handle through which the room reaches the client. If the room ends before the join has its reply, only this
     /// handle shows that the membership is over.
     recipient: Recipient,
+    /// Set if the channel sends its pushes ahead.
+    forwarder: Option<Arc<dyn PushForwarder>>,
+    /// Set if the room is on this node, and the channel sends its pushes ahead.
+    line: Option<Arc<LocalLine>>,
+    room: PhantomData<fn() -> R>,
 }
 
 /// Makes the member leave its room when it is dropped.
@@ -253,7 +226,7 @@ impl<R: Room> Membership<R> {
     /// # Panics
     /// Panics if `call` has to be [serialized](Room::In) and serialization fails.
     pub async fn call(&self, call: R::In) -> Outcome {
-        let Seat { stay, recipient } = &*self.seat;
+        let Self { stay, recipient, .. } = self;
         if recipient.has_ended() {
             return ServerRefusal::Unavailable.into();
         }
@@ -283,7 +256,7 @@ impl<R: Room> Membership<R> {
     /// ahead, unless `filter` rejects them. The channel's `handle_in` must do nothing but ask the returned filter, and
     /// [call](Self::call).
     pub(crate) fn forward_pushes(&mut self, cx: &Context<impl Channel>, filter: CallFilter<R>) -> CallFilter<R> {
-        let Seat { stay, recipient } = &*self.seat;
+        let Self { stay, recipient, .. } = self;
         let line = match &stay.room {
             RoomLocation::Here(slot) if slot.kind.saves_before_reply => {
                 let line = Arc::new(LocalLine::new(slot.clone(), stay.id, recipient.clone(), cx));
@@ -376,6 +349,6 @@ impl Drop for MembershipGuard {
 
 impl<R> std::fmt::Debug for Membership<R> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Membership").field("member", &self.seat.stay.id).finish_non_exhaustive()
+        f.debug_struct("Membership").field("member", &self.stay.id).finish_non_exhaustive()
     }
 }

@@ -4,13 +4,11 @@
 //! task. [`CallbackEnd`] returns the channel. Panics are caught around the callback's future, inside the activation, so
 //! that the channel can still run `terminate`.
 
-use std::any::Any;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use wingbeat_phoenix::{Message, Name, Payload, PayloadCheck, PayloadRef, Ref, RefBuf};
 
-use super::expiry::ChannelExpiry;
 use super::forwarder::ForwardedOutcome;
 use super::outcome::Outcome;
 use crate::delivery::Intercepted;
@@ -31,9 +29,6 @@ pub(crate) enum CallbackEnd {
     /// client must not get.
     Joined(Box<dyn Actor>, Option<Payload>, &'static [&'static str]),
     Refused(Refusal),
-    /// The channel has not passed `join` again with a renewed socket, and has terminated. Holds its context, whose
-    /// presences must end only after the client has left the topic.
-    NotRenewed(Box<dyn Send>),
     JoinCrashed,
     JoinTimedOut,
     Handled(Box<dyn Actor>, Outcome),
@@ -47,12 +42,9 @@ impl CallbackEnd {
     pub(crate) fn into_actor(self) -> Option<Box<dyn Actor>> {
         match self {
             Self::Joined(actor, ..) | Self::Handled(actor, _) | Self::Crashed(actor) => Some(actor),
-            Self::Subscribed { .. }
-            | Self::Refused(_)
-            | Self::NotRenewed(_)
-            | Self::JoinCrashed
-            | Self::JoinTimedOut
-            | Self::Terminated => None,
+            Self::Subscribed { .. } | Self::Refused(_) | Self::JoinCrashed | Self::JoinTimedOut | Self::Terminated => {
+                None
+            }
         }
     }
 }
@@ -100,14 +92,6 @@ pub(crate) trait Actor: Send {
 
     /// Begins `handle_socket_renewal`.
     fn handle_socket_renewal(self: Box<Self>) -> Activation;
-
-    /// Gives the channel `client`, whose socket replaces the old one, and begins to repeat `join`. Returns the channel if
-    /// it has nothing to check. `old_expiry` is the alarm for the expiry of the old socket.
-    fn replace_socket(
-        self: Box<Self>,
-        client: &dyn Any,
-        old_expiry: Arc<ChannelExpiry>,
-    ) -> Result<Activation, Box<dyn Actor>>;
 
     /// The events of the broadcasts that go through `handle_out`.
     fn intercepts(&self) -> &'static [&'static str];

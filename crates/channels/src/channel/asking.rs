@@ -87,8 +87,6 @@ impl ChannelHandle {
     /// # Errors
     /// Returns an [`AskError`] if the client doesn't send a valid answer in time.
     pub fn ask<T: DeserializeOwned>(&self, event: &str, payload: impl IntoPayload) -> Ask<T> {
-        let ask = Ask::new(self.connection.clone(), self.instance, event, payload);
-        let is_replaced = self.lineage.as_ref().is_some_and(|lineage| lineage.is_replaced());
-        if is_replaced { ask.failing(AskError::Ended) } else { ask }
+        Ask::new(self.connection.clone(), self.instance, event, payload)
     }
 }

@@ -19,7 +19,6 @@ use super::alarm::{Alarm, ChannelAlarms};
 use super::expiry::{ChannelExpiry, ExpiryPlan};
 use super::handle::{ChannelHandle, SocketRef};
 use super::outcome::Outcome;
-use super::repeatable::RepeatableJoin;
 use super::task::is_dismissed;
 use crate::callback::stop_at_next_wait;
 use crate::delivery::{Author, Delivery, Intercepted, MemberId, SubscriberId};
@@ -122,8 +121,6 @@ pub(crate) struct RareChannelState {
     pub(super) tracked: Vec<Tracked>,
     /// Identifies the client across reconnects, in a topic with history.
     author: Option<Author>,
-    /// Set if a renewal may replace the socket.
-    pub(super) repeatable: Option<Box<RepeatableJoin>>,
 }
 
 impl RareChannelState {
@@ -134,11 +131,8 @@ impl RareChannelState {
 }
 
 impl<C: Channel> Context<C> {
-    /// Returns the socket that [`Socket::connect`] created for this client. A [renewal](Socket::reauth) can replace it.
+    /// Returns the socket that [`Socket::connect`] created for this client.
     pub fn socket(&self) -> &C::Socket {
-        if let Some(repeatable) = self.repeatable() {
-            repeatable.note_socket_read();
-        }
         &self.client.socket
     }
 
@@ -191,9 +185,7 @@ impl<C: Channel> Context<C> {
 
     /// Returns a handle that other tasks can use to send messages to this channel.
     pub fn handle(&self) -> ChannelHandle {
-        let connection = self.client.connection.clone();
-        let lineage = self.repeatable().map(RepeatableJoin::lineage);
-        ChannelHandle { connection, instance: self.instance, author: self.author(), lineage }
+        ChannelHandle { connection: self.client.connection.clone(), instance: self.instance, author: self.author() }
     }
 
     /// Schedules one call to [`Channel::handle_timeout`] for when the channel has been idle for the given duration.
@@ -305,7 +297,6 @@ impl<C: Channel> Context<C> {
             topic: self.topic.clone(),
             join_ref: self.join_ref.clone(),
             message_ref: message_ref.clone(),
-            _lineage: self.repeatable().map(RepeatableJoin::lineage),
         }
     }
 
@@ -567,31 +558,17 @@ impl<C: Channel> Context<C> {
     /// Returns an error if the channel has reached its [subscription
     /// limit](crate::MountOptions::with_max_subscriptions), or if its worker's inbox is full.
     pub fn subscribe(&mut self, topic: impl Into<Topic>) -> Result<(), SubscribeError> {
-        let topic = topic.into();
-        if !self.repeatable_mut().is_some_and(|repeatable| repeatable.take_earlier_subscription(&topic)) {
-            self.add_subscription(topic.clone())?;
-        }
-        if let Some(repeatable) = self.repeatable_mut() {
-            repeatable.note_subscribed(topic);
-        }
-        Ok(())
-    }
-
-    fn add_subscription(&mut self, topic: Topic) -> Result<(), SubscribeError> {
         let me = self.member();
         let max = self.client.mounted.options.max_subscriptions;
         let pubsub = self.client.endpoint().handle.pubsub();
         let subscriptions = &mut self.rare.get_or_insert_default().subscriptions;
-        subscriptions.get_or_insert_with(|| Box::new(pubsub.channel_subscriptions(me))).subscribe(topic, max)
+        subscriptions.get_or_insert_with(|| Box::new(pubsub.channel_subscriptions(me))).subscribe(topic.into(), max)
     }
 
     /// Cancels all of this channel's subscriptions to `topic`. Broadcasts that were sent earlier may still arrive.
     pub fn unsubscribe(&mut self, topic: &str) {
         if let Some(subscriptions) = self.rare.as_mut().and_then(|rare| rare.subscriptions.as_mut()) {
             subscriptions.unsubscribe(topic);
-        }
-        if let Some(repeatable) = self.repeatable_mut() {
-            repeatable.note_unsubscribed(topic);
         }
     }
 

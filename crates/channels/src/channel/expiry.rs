@@ -76,7 +76,7 @@ impl ChannelExpiry {
         self.deadline().map_or(Duration::ZERO, ExpiryTime::remaining)
     }
 
-    pub(crate) fn deadline(&self) -> Option<ExpiryTime> {
+    fn deadline(&self) -> Option<ExpiryTime> {
         match self.plan {
             ExpiryPlan::End(at) | ExpiryPlan::AskThenEnd(at) | ExpiryPlan::Inform(at) => Some(at),
             ExpiryPlan::Overdue { .. } | ExpiryPlan::Never => None,

@@ -10,7 +10,6 @@ use wingbeat_transport::hooks::timeout;
 use wingbeat_transport::{ConnectionHandle, SendError};
 
 use super::command::ChannelCommand;
-use super::lineage::Lineage;
 use super::outcome::Reply;
 use crate::access::{CheckedUpTo, SessionId};
 use crate::delivery::{Author, MemberId, SubscriberId};
@@ -44,8 +43,6 @@ pub struct ChannelHandle {
     pub(super) instance: u32,
     /// Identifies the client across reconnects, in a topic with history.
     pub(super) author: Option<Author>,
-    /// Set if a renewal of the socket may repeat the channel's `join`.
-    pub(super) lineage: Option<Arc<Lineage>>,
 }
 
 impl ChannelHandle {
@@ -59,19 +56,9 @@ impl ChannelHandle {
     /// use `call`, which waits for each one.
     ///
     /// # Errors
-    /// Returns an error if the worker has stopped, if its inbox is full, or if this handle was created in a `join` that
-    /// a [renewal](crate::Socket::reauth) has since repeated.
+    /// Returns an error if the worker has stopped or its inbox is full.
     pub fn info(&self, info: impl std::any::Any + Send) -> Result<(), SendError> {
-        let mut info = Info::new(info);
-        if let Some(lineage) = &self.lineage {
-            let Some(routed) = lineage.route(self.member(), info)? else { return Ok(()) };
-            info = routed;
-        }
-        post::info(&self.connection, ChannelCommand::HandleInfo(self.instance, info))
-    }
-
-    fn member(&self) -> MemberId {
-        MemberId { connection: self.connection.id(), instance: self.instance }
+        post::info(&self.connection, ChannelCommand::HandleInfo(self.instance, Info::new(info)))
     }
 
     /// Sends a request to the channel and waits up to 5 s for the answer.
@@ -129,7 +116,8 @@ impl ChannelHandle {
 
 impl From<&ChannelHandle> for SubscriberId {
     fn from(channel: &ChannelHandle) -> Self {
-        Self::channel(channel.member(), channel.author)
+        let member = MemberId { connection: channel.connection.id(), instance: channel.instance };
+        Self::channel(member, channel.author)
     }
 }
 
@@ -222,8 +210,6 @@ pub struct SocketRef {
     pub(super) topic: Topic,
     pub(super) join_ref: RefBuf,
     pub(super) message_ref: RefBuf,
-    /// After a renewal, ends the channel if this reference outlives the old token.
-    pub(super) _lineage: Option<Arc<Lineage>>,
 }
 
 impl SocketRef {

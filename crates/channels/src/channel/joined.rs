@@ -22,11 +22,8 @@ use wingbeat_phoenix::{
 use super::actor::{Activation, Actor, CallbackEnd};
 use super::after_reply::AfterReply;
 use super::context::{CurrentMessage, RareChannelState};
-use super::expiry::ChannelExpiry;
 use super::forwarder::ForwardedOutcome;
 use super::outcome::{Outcome, Reply};
-use super::repeat::repeat_join;
-use super::repeatable::RepeatableJoin;
 use super::{Channel, Context};
 use crate::callback::{catch, catch_or_stop, discard};
 use crate::delivery::{Author, Intercepted};
@@ -102,19 +99,13 @@ pub(crate) struct JoinRequest<'a> {
     pub(crate) payload: Payload,
     /// Identifies the client across reconnects, in a topic with history.
     pub(crate) author: Option<Author>,
-    /// Whether a renewal may replace the socket, so that `join` has to run again.
-    pub(crate) is_repeatable: bool,
 }
 
 /// Begins `C::join`.
 pub(crate) fn join<C: Channel>(request: JoinRequest<'_>) -> Activation {
-    let JoinRequest { client, topic, join_ref, instance, payload, author, is_repeatable } = request;
+    let JoinRequest { client, topic, join_ref, instance, payload, author } = request;
     let client = TypedClient::of(client);
-    let mut rare = author.map(|author| Box::new(RareChannelState::returned(author)));
-    if is_repeatable {
-        let memory = client.mounted.endpoint.pubsub().memory();
-        rare.get_or_insert_default().repeatable = Some(Box::new(RepeatableJoin::new(&payload, memory)));
-    }
+    let rare = author.map(|author| Box::new(RareChannelState::returned(author)));
     let mut cx = Context {
         client,
         topic,
@@ -139,9 +130,6 @@ pub(crate) fn join<C: Channel>(request: JoinRequest<'_>) -> Activation {
                 cx.has_joined = true;
                 cx.client.tally().channels.increment();
                 let Joined { channel, reply, deaf_to } = joined;
-                if let Some(repeatable) = cx.repeatable_mut() {
-                    repeatable.deaf_to = deaf_to;
-                }
                 CallbackEnd::Joined(Box::new(JoinedChannel { channel, cx }), reply, deaf_to)
             }
             Some(Err(refusal)) => {
@@ -178,13 +166,9 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         let CurrentMessage::Join(after_reply) = std::mem::replace(&mut self.cx.request, CurrentMessage::None) else {
             return Err(self);
         };
-        let Some(steps) = after_reply.into_steps() else {
-            self.end_callback();
-            return Err(self);
-        };
+        let Some(steps) = after_reply.into_steps() else { return Err(self) };
         Ok(Box::pin(async move {
             let handled = catch_or_stop(pin!(Some(self.cx.run_steps(steps)))).await;
-            self.end_callback();
             self.into_callback_end(handled)
         }))
     }
@@ -282,40 +266,10 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         })
     }
 
-    fn replace_socket(
-        mut self: Box<Self>,
-        client: &dyn Any,
-        old_expiry: Arc<ChannelExpiry>,
-    ) -> Result<Activation, Box<dyn Actor>> {
-        let client = TypedClient::of(client);
-        // After several renewals in a row, the first check has already used the newest socket.
-        if Arc::ptr_eq(&client, &self.cx.client) {
-            return Err(self);
-        }
-        if !self.cx.must_repeat_join(&client.socket) {
-            discard(std::mem::replace(&mut self.cx.client, client));
-            return Err(self);
-        }
-        Ok(Box::pin(async move {
-            let Self { channel, mut cx } = *self;
-            match repeat_join(channel, &mut cx, client, old_expiry).await {
-                Some(channel) => CallbackEnd::Handled(Box::new(Self { channel, cx }), Outcome::NoReply),
-                None => CallbackEnd::NotRenewed(Box::new(cx)),
-            }
-        }))
-    }
-
-    fn handle_info(mut self: Box<Self>, mut info: Info) -> Activation {
+    fn handle_info(mut self: Box<Self>, info: Info) -> Activation {
         self.cx.cancel_timeout();
-        if let Some(repeatable) = self.cx.repeatable_mut() {
-            let Some(sent) = repeatable.begin_info(info) else {
-                return Box::pin(async move { CallbackEnd::Handled(self, Outcome::stop(Reason::Expired)) });
-            };
-            info = sent;
-        }
         Box::pin(async move {
             let handled = catch_or_stop(pin!(Some(async { self.channel.handle_info(info, &mut self.cx).await }))).await;
-            self.end_callback();
             self.into_callback_end(handled)
         })
     }
@@ -429,20 +383,13 @@ impl<C: Channel> JoinedChannel<C> {
         let watch = Watch::handle_in(watched, C::LOG_HANDLE_IN, events::REAUTH, &message_ref, payload_ref);
         self.cx.request = CurrentMessage::Push(message_ref);
         let sent = kept_for_story(&payload);
-        let credentials = payload.clone();
         Box::pin(async move {
             let renewed =
                 catch_or_stop(pin!(Some(watch.within(async { self.channel.reauth(payload, &mut self.cx).await }))))
                     .await;
             self.cx.request = CurrentMessage::None;
             let handled = renewed.map(|renewed| match renewed {
-                Ok(()) => {
-                    let memory = self.cx.endpoint().pubsub().memory().clone();
-                    if let Some(repeatable) = self.cx.repeatable_mut() {
-                        repeatable.note_credentials(&credentials, &memory);
-                    }
-                    Reply::status("ok").into()
-                }
+                Ok(()) => Reply::status("ok").into(),
                 Err(refusal) => {
                     let _client = self.cx.client.name_in_log();
                     refusal.log("reauth", std::any::type_name::<C>(), Some(self.cx.topic.as_str()));
@@ -455,13 +402,6 @@ impl<C: Channel> JoinedChannel<C> {
             watch.handled(self.cx.client.tally(), Verdict::of_caught(handled.as_ref()));
             self.into_callback_end(handled)
         })
-    }
-
-    #[inline]
-    fn end_callback(&mut self) {
-        if let Some(repeatable) = self.cx.repeatable_mut() {
-            repeatable.end_callback();
-        }
     }
 
     /// Converts the result of a callback, which is `None` if the callback panicked or was stopped.

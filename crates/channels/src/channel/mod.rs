@@ -17,11 +17,8 @@ mod grace;
 mod handle;
 mod joined;
 mod last_work;
-mod lineage;
 mod outcome;
 mod question;
-mod repeat;
-mod repeatable;
 mod right;
 mod routes;
 mod task;
@@ -173,8 +170,6 @@ pub trait Channel: Sized + Send + 'static {
     const LOG_HANDLE_IN: Option<Level> = Some(Level::DEBUG);
 
     /// Accepts a client into `topic` and returns its channel, or rejects the client with a reason.
-    ///
-    /// This callback also runs when a [renewal replaces the socket](Socket::reauth).
     ///
     /// # Sending messages from `join`
     /// The join reply is always the channel's first message. Any [pushes](Context::push),

@@ -60,11 +60,6 @@ impl AccessRight {
         }
     }
 
-    /// Makes the right end at `deadline`, unless it ends earlier.
-    pub(crate) fn limit_to(&mut self, deadline: ExpiryTime) {
-        self.expires_at = Some(self.expires_at.map_or(deadline, |at| at.min(deadline)));
-    }
-
     /// Why the channel may run no more callbacks: a logout, a kick or the socket's expiry. `None` while it still may.
     pub(super) fn loss(&self) -> Option<&'static Reason> {
         if self.expires_at.is_some_and(ExpiryTime::has_passed) {

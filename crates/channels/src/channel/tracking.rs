@@ -5,10 +5,9 @@ use std::fmt::Display;
 use std::pin::pin;
 use std::time::Duration;
 
-use wingbeat_phoenix::{IntoPayload, Outgoing, Payload, Topic};
+use wingbeat_phoenix::{IntoPayload, Outgoing, Topic};
 
 use super::after_reply::{AfterReply, JoinStep};
-use super::repeatable::is_same;
 use super::task::is_dismissed;
 use super::{Channel, Context};
 use crate::delivery::{Broadcast, Lagged};
@@ -58,10 +57,7 @@ impl<C: Channel> Context<C> {
                 let key = key.to_string();
                 let meta = meta.into_payload()?;
                 self.check_new_key(&key)?;
-                // A presence that continues after a renewal already has its place, even in a full topic.
-                if !self.repeatable().is_some_and(|repeatable| repeatable.has_earlier_presence(&key)) {
-                    self.endpoint().presence_service().check(&self.topic, &key, &meta)?;
-                }
+                self.endpoint().presence_service().check(&self.topic, &key, &meta)?;
                 after_reply.add(JoinStep::Track { key, meta });
                 after_reply.add(JoinStep::PushPresences);
             }
@@ -95,16 +91,9 @@ impl<C: Channel> Context<C> {
     /// JSON object, if the meta or key is too long, or if the topic's list is full.
     pub fn track(&mut self, key: impl Display, meta: impl IntoPayload) -> Result<PhxRef, TrackError> {
         let key = key.to_string();
-        let is_inherited = self.repeatable_mut().is_some_and(|repeatable| repeatable.take_inherited_key(&key));
-        if is_inherited && self.find_tracked(&key).is_ok() {
-            return self.update(key, meta);
-        }
         self.check_new_key(&key)?;
-        let (tracked, phx_ref) = if self.repeatable().is_some_and(|repeatable| repeatable.is_join_work) {
-            self.track_for_join(key, meta.into_payload()?)?
-        } else {
-            self.endpoint().presence_service().track(self.topic.clone(), key, meta, Some(self.member()))?
-        };
+        let service = self.endpoint().presence_service();
+        let (tracked, phx_ref) = service.track(self.topic.clone(), key, meta, Some(self.member()))?;
         // If the client was kicked, has expired or was logged out while this callback waited, remove the presence
         // again, because other clients must not see it.
         if is_dismissed(&self.client, &self.topic) || self.client.is_logged_out() {
@@ -118,28 +107,6 @@ impl<C: Channel> Context<C> {
         }
         mine.push(tracked);
         Ok(phx_ref)
-    }
-
-    /// Tracks a key for a `join` that a renewal may repeat. The repeated `join` continues the presence, and updates it
-    /// only if it gives another meta.
-    fn track_for_join(&mut self, key: String, meta: Payload) -> Result<(Tracked, PhxRef), TrackError> {
-        let earlier = self.repeatable_mut().and_then(|repeatable| repeatable.take_earlier_presence(&key));
-        let (tracked, phx_ref) = match earlier {
-            Some((mut tracked, earlier_meta)) => {
-                let phx_ref = match tracked.meta() {
-                    Some(current) if is_same(&meta, &earlier_meta) => current.phx_ref(),
-                    _ => tracked.update_when(self.after_callback(), meta.clone())?,
-                };
-                (tracked, phx_ref)
-            }
-            None => {
-                self.endpoint().presence_service().track(self.topic.clone(), key, meta.clone(), Some(self.member()))?
-            }
-        };
-        if let Some(repeatable) = self.repeatable_mut() {
-            repeatable.note_tracked(tracked.key(), &meta);
-        }
-        Ok((tracked, phx_ref))
     }
 
     /// Replaces the meta of a key that this channel tracks.
@@ -319,7 +286,7 @@ impl<C: Channel> Context<C> {
     }
 
     /// When to publish a presence change that a callback makes: after the reply of that callback has been sent.
-    pub(super) fn after_callback(&self) -> PublishWhen {
+    fn after_callback(&self) -> PublishWhen {
         PublishWhen::AfterCallback(self.client.connection.id().worker())
     }
 

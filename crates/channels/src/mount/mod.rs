@@ -32,8 +32,8 @@ use crate::params::{Param, Params};
 use crate::refusal::Refusal;
 use crate::serializers::SerializerId;
 use crate::socket::{
-    ConnectInfo, KeptRequest, LoginTime, MountOptions, MountState, RouteTable, Routes, SessionHook, Socket, Transport,
-    expiry_of,
+    ConnectInfo, KeptRequest, LoginTime, MountOptions, MountState, ReconnectWatch, RouteTable, Routes, SessionHook,
+    Socket, Transport, expiry_of,
 };
 use crate::sse;
 use crate::telemetry::{ConnectWatch, Histogram, ObservedLimit, PeerIp, Verdict, logged_id, note_request, story};
@@ -105,6 +105,7 @@ impl MountState {
             limits_messages,
             max_buckets,
             unmatched_log: LogThrottle::per_second(),
+            reconnects: ReconnectWatch::default(),
             limits,
             options,
             access: endpoint.pubsub().access().clone(),

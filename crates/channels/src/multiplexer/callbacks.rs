@@ -15,7 +15,7 @@ use wingbeat_transport as transport;
 use super::mailbox::{Mailbox, Notification};
 use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, Busy, SlotStage, TaskActivity};
-use crate::callback::{discard, poll_once};
+use crate::callback::poll_once;
 use crate::channel::{
     Activation, CallbackEnd, CallbackTask, FiredAlarm, Outcome, Reply, ShutdownGrace, SpareTask, TaskReport, TimeLimit,
 };
@@ -66,11 +66,7 @@ impl OpenSocket<'_> {
         let is_expiry = match &notification {
             Notification::Alarm(alarm) if !alarm.is_current() => return,
             Notification::Alarm(alarm) => matches!(alarm, FiredAlarm::Expiry(_)),
-            Notification::Info(_)
-            | Notification::Broadcast(_)
-            | Notification::End(_)
-            | Notification::Renewal
-            | Notification::NewSocket(_) => false,
+            Notification::Info(_) | Notification::Broadcast(_) | Notification::End(_) | Notification::Renewal => false,
         };
         let Some(index) = self.slots.find_instance(instance) else { return };
         match self.slots.take(index) {
@@ -82,13 +78,6 @@ impl OpenSocket<'_> {
                     Notification::Info(info) => actor.handle_info(info),
                     Notification::Alarm(_) => actor.handle_timeout(),
                     Notification::Renewal => actor.handle_socket_renewal(),
-                    Notification::NewSocket(old_expiry) => match actor.replace_socket(self.socket, old_expiry) {
-                        Ok(activation) => activation,
-                        Err(actor) => {
-                            self.slots[index].stage = SlotStage::Idle(join, actor);
-                            return;
-                        }
-                    },
                     Notification::Broadcast(intercepted) => actor.handle_out(intercepted),
                     Notification::End(reason) if reason.is_graceful() => {
                         return self.close(index, &join, actor, reason, cx);
@@ -233,12 +222,6 @@ impl OpenSocket<'_> {
         let (actor, outcome) = match done {
             CallbackEnd::Handled(actor, outcome) => (actor, outcome),
             CallbackEnd::Crashed(actor) => return self.crash(index, join, actor, Reason::Crashed, cx),
-            CallbackEnd::NotRenewed(context) => {
-                self.unsubscribe(index, &join, &Reason::Expired, cx);
-                discard(context);
-                self.block_replies_if_dismissed(join.instance, &Reason::Expired, cx);
-                return self.remove_with_error(index, &join.join_ref, Reason::Expired.error(), cx);
-            }
             // The channel has not come back, for example because its task was dropped, so `terminate` cannot be called.
             _ => {
                 self.unsubscribe(index, &join, &Reason::Crashed, cx);

@@ -14,7 +14,7 @@ use crate::access::{RemovalCause, SessionId};
 use crate::channel::QueuedWork;
 use crate::delivery::{MemberId, SOCKET};
 use crate::reason::Reason;
-use crate::socket::{Client, Transport, story};
+use crate::socket::{Client, RECONNECT_REASON, Transport, story};
 use crate::worker::Deliveries;
 
 /// What happens to the events and infos that wait in mailboxes when the connection ends.
@@ -34,6 +34,15 @@ impl OpenSocket<'_> {
         self.log_end(|client| story::closing(client, story::EXPIRED, CloseCode::GOING_AWAY));
         cx.close(CloseCode::GOING_AWAY, Reason::Expired.error());
         self.end_now(&Reason::Expired, cx);
+    }
+
+    /// Closes the connection so that the client reconnects with its new credentials. The old ones are still valid, so
+    /// the channels handle the pushes that are already on their way, and end as after any other close.
+    #[cold]
+    pub(super) fn close_for_renewal(&mut self, cx: &mut transport::Context<'_>) {
+        self.log_end(|client| story::closing(client, story::CHANGED, CloseCode::GOING_AWAY));
+        self.rare().has_logged_end = true;
+        cx.close(CloseCode::GOING_AWAY, RECONNECT_REASON);
     }
 
     /// Closes the connection because the node may have missed a broadcast for this client, or the client's logout.
@@ -133,11 +142,6 @@ impl OpenSocket<'_> {
                         self.leave_topic(&slot.topic, join, cx);
                     }
                     self.end_presences_if_dismissed(&slot.topic, busy.instance, reason);
-                    let mut right = self.access_right(&slot.topic, busy.instance);
-                    // An ending channel does not repeat its `join`, so it keeps the permissions of its old socket.
-                    if let Some(deadline) = busy.mailbox.old_socket_deadline() {
-                        right.limit_to(deadline);
-                    }
                     if queued == QueuedWorkPolicy::Drop {
                         busy.mailbox = Mailbox::default();
                     }
@@ -147,6 +151,7 @@ impl OpenSocket<'_> {
                     if work.queued.iter().any(is_push) {
                         work.permits = Some(permits.get_or_insert_with(|| self.keep_permits(cx)).clone());
                     }
+                    let right = self.access_right(&slot.topic, busy.instance);
                     busy.task.cancel_after(work, right, reason.clone());
                 }
                 SlotStage::Vacant => {}

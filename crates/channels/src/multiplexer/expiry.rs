@@ -24,7 +24,7 @@ use crate::channel::{
 use crate::info::Info;
 use crate::limits::{Rate, rate};
 use crate::refusal::{Refusal, to_millis};
-use crate::socket::{KeptRequest, MountState, Renewed, story};
+use crate::socket::{KeptRequest, MountState, RenewalEffect, Renewed, story};
 use crate::telemetry::{enabled, log_at};
 use crate::worker::post;
 
@@ -35,6 +35,9 @@ const MAX_LIFETIME: Duration = Duration::from_secs(30 * 365 * 86_400);
 /// How often one socket may renew its credentials. Each renewal runs `connect` again.
 const RENEWALS: Rate = Rate::per_second(1).with_burst(10);
 
+/// How long a reconnect waits for running pushes. After this time, clients stop waiting for a reply by default.
+const MAX_RECONNECT_DELAY: Duration = Duration::from_secs(10);
+
 /// The state of a socket that expires.
 pub(super) struct Expiry {
     pub(super) deadline: ExpiryTime,
@@ -44,17 +47,15 @@ pub(super) struct Expiry {
     request: KeptRequest,
     /// The token bucket for `RENEWALS`.
     renewals: Bucket,
-    /// The task that checks credentials.
-    check: Option<AbortHandle>,
-    /// Set from the end of a renewal until the `Multiplexer`, which owns the socket, has replaced it.
-    replacement: Option<Box<Replacement>>,
+    renewal: RenewalStage,
 }
 
-/// The socket that replaces the client's socket.
-pub(super) struct Replacement {
-    /// The application's socket, with its type erased.
-    pub(super) socket: Info,
-    pub(super) old_deadline: ExpiryTime,
+enum RenewalStage {
+    Idle,
+    /// This task checks the new credentials.
+    Checking(AbortHandle),
+    /// The client must reconnect. The connection closes when no callback is running, or else when the alarm fires.
+    Reconnecting,
 }
 
 /// The alarm of a socket needs no data: its connection has only one.
@@ -70,18 +71,13 @@ impl Expiry {
     pub(super) fn new(expires_at: SystemTime, request: KeptRequest, cx: &mut transport::Context<'_>) -> Self {
         let deadline = deadline_of(Some(expires_at));
         let alarm = next_alarm(deadline, cx);
-        Self { deadline, alarm, request, renewals: Bucket::default(), check: None, replacement: None }
+        Self { deadline, alarm, request, renewals: Bucket::default(), renewal: RenewalStage::Idle }
     }
 
-    fn renew(&mut self, expires_at: Option<SystemTime>, cx: &mut transport::Context<'_>) {
-        self.deadline = deadline_of(expires_at);
-        self.alarm = next_alarm(self.deadline, cx);
-    }
-
-    /// Counts a renewal towards its rate limit. Refuses the renewal if it exceeds the limit, or if an earlier one is
-    /// still being checked.
+    /// Counts a renewal towards its rate limit. Refuses the renewal if it exceeds the limit, or if an earlier one has
+    /// not ended.
     fn admit(&mut self, mounted: &MountState) -> Result<(), Refusal> {
-        if self.check.is_some() {
+        if !matches!(self.renewal, RenewalStage::Idle) {
             return Err(Refusal::reason("busy"));
         }
         self.renewals.take(RENEWALS.refill(), 1, rate::now(mounted.started_at)).map_err(Refusal::rate_limited)
@@ -94,7 +90,7 @@ impl Expiry {
 
 impl Drop for Expiry {
     fn drop(&mut self) {
-        if let Some(check) = &self.check {
+        if let RenewalStage::Checking(check) = &self.renewal {
             check.abort();
         }
     }
@@ -115,7 +111,7 @@ impl OpenSocket<'_> {
     /// Sends `phx_expiring`, which asks the client to renew its credentials, and sets the next timer.
     pub(super) fn handle_expiry_alarm(&mut self, cx: &mut transport::Context<'_>) {
         let Some(expiry) = self.rare.as_mut().and_then(|rare| rare.expiry.as_mut()) else { return };
-        if !expiry.alarm.is_due() {
+        if !expiry.alarm.is_due() || matches!(expiry.renewal, RenewalStage::Reconnecting) {
             return;
         }
         expiry.alarm = next_alarm(expiry.deadline, cx);
@@ -185,26 +181,37 @@ impl OpenSocket<'_> {
             }
             post::report(&connection, ChannelCommand::Checked(Box::new(checked)));
         });
-        expiry.check = Some(task.abort_handle());
+        expiry.renewal = RenewalStage::Checking(task.abort_handle());
     }
 
-    /// Answers a `reauth` whose credentials have been checked. If they were refused, the socket keeps its old expiry
-    /// time.
+    /// Ends a `reauth` whose credentials have been checked. If they were refused, or the client must reconnect, the
+    /// socket keeps its old expiry time.
     pub(super) fn finish_reauth(&mut self, checked: RenewalResult, cx: &mut transport::Context<'_>) {
         let Some(expiry) = self.rare.as_mut().and_then(|rare| rare.expiry.as_mut()) else { return };
-        expiry.check = None;
+        expiry.renewal = RenewalStage::Idle;
         let (status, payload) = match checked.renewed {
-            Ok(Renewed { expires_at, socket }) => {
-                let old_deadline = expiry.deadline;
-                expiry.replacement = socket.map(|socket| Box::new(Replacement { socket, old_deadline }));
-                expiry.renew(expires_at, cx);
+            // The `reauth` gets no reply. After an `ok`, the client would rely on its new rights, and send further pushes
+            // into a connection that is about to close.
+            Ok(Renewed { effect: RenewalEffect::Reconnect, .. }) => {
+                expiry.renewal = RenewalStage::Reconnecting;
+                let due = expiry.deadline.min(ExpiryTime::now() + MAX_RECONNECT_DELAY);
+                expiry.alarm = ExpiryAlarm::set(due, SocketAlarm, cx);
+                return;
+            }
+            Ok(Renewed { expires_at, effect }) => {
+                let deadline = deadline_of(expires_at);
+                if effect == RenewalEffect::Unchanged {
+                    self.client.mounted.reconnects.note_unchanged(expiry.deadline, deadline);
+                }
+                expiry.deadline = deadline;
+                expiry.alarm = next_alarm(deadline, cx);
                 story::renewed(self.client);
                 let mut response = expiry.remaining();
                 if self.client.mounted.options.renews_channels {
                     response["renews_channels"] = true.into();
                 }
-                if expiry.replacement.is_none() {
-                    self.notify_all(|_| Notification::Renewal, cx);
+                if effect == RenewalEffect::Applied {
+                    self.notify_channels_of_renewal(cx);
                 }
                 ("ok", Payload::json(&response).ok())
             }
@@ -218,29 +225,26 @@ impl OpenSocket<'_> {
         self.send(&Outgoing::Reply { join_ref: Ref::NULL, message_ref, topic, status, payload: payload.as_ref() }, cx);
     }
 
-    /// Whether a renewal may replace the socket, so that channels must be able to repeat their `join`. The standalone
-    /// server, which renews channels, is known to implement `reauth`.
-    pub(super) fn may_replace_socket(&self) -> bool {
-        let is_renewable = self.expiry().is_some() && self.client.id.is_some() && !self.client.is_sse();
-        is_renewable && !self.client.mounted.options.renews_channels
-    }
-
+    /// Whether a renewal has found that the client must reconnect.
     #[inline]
-    pub(super) fn take_replacement(&mut self) -> Option<Box<Replacement>> {
-        self.rare.as_mut()?.expiry.as_mut()?.replacement.take()
+    pub(super) fn must_reconnect(&self) -> bool {
+        self.expiry().is_some_and(|expiry| matches!(expiry.renewal, RenewalStage::Reconnecting))
     }
 
-    /// Passes a socket that has just replaced the old one to all channels, which must pass `join` again with it.
-    pub(super) fn handle_new_socket(&mut self, old_deadline: ExpiryTime, cx: &mut transport::Context<'_>) {
-        let connection = &self.client.connection;
-        let old_expiry = |instance| ChannelExpiry::start(connection, instance, ExpiryPlan::End(old_deadline));
-        self.notify_all(|instance| Notification::NewSocket(old_expiry(instance)), cx);
+    /// Closes the connection of a client that must reconnect, once its pushes have their replies or have taken too long.
+    /// The client does not know of the reconnect yet, so its channels handle further pushes until then.
+    #[cold]
+    pub(super) fn close_when_answered(&mut self, cx: &mut transport::Context<'_>) {
+        let is_overdue = self.expiry().is_some_and(|expiry| expiry.alarm.is_due());
+        if cx.is_open() && (is_overdue || self.slots.are_idle()) {
+            self.close_for_renewal(cx);
+        }
     }
 
-    fn notify_all(&mut self, notification: impl Fn(u32) -> Notification, cx: &mut transport::Context<'_>) {
+    fn notify_channels_of_renewal(&mut self, cx: &mut transport::Context<'_>) {
         let instances: Vec<u32> = self.slots.iter().filter_map(TopicSlot::instance).collect();
         for instance in instances {
-            self.notify(instance, notification(instance), cx);
+            self.notify(instance, Notification::Renewal, cx);
         }
     }
 

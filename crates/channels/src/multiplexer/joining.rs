@@ -386,7 +386,6 @@ impl OpenSocket<'_> {
             instance: joining.instance,
             payload,
             author: joining.history.as_ref().and_then(|asked| asked.request.author),
-            is_repeatable: self.may_replace_socket(),
         });
         if let Poll::Ready(done) = poll_once(&mut activation) {
             return Ok((joining, done));

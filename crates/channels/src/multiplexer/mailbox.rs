@@ -14,10 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use wingbeat_base::ExpiryTime;
 use wingbeat_phoenix::{Message, MessageBuf, Ref, events};
 
-use crate::channel::{ChannelExpiry, FiredAlarm, ForwardedOutcome, QueuedWork};
+use crate::channel::{FiredAlarm, ForwardedOutcome, QueuedWork};
 use crate::delivery::{Broadcast, Intercepted};
 use crate::info::Info;
 use crate::socket::MountOptions;
@@ -47,9 +46,6 @@ pub(super) enum Notification {
     End(&'static crate::reason::Reason),
     /// The client has renewed the credentials of its socket, and the application's `reauth` has accepted them.
     Renewal,
-    /// A renewal has replaced the socket. Holds the alarm that ends the channel if it has not passed `join` again when
-    /// the old socket expires.
-    NewSocket(Arc<ChannelExpiry>),
 }
 
 /// A message or a notification that waits in a mailbox.
@@ -67,7 +63,7 @@ impl Notification {
                 Some(broadcast) => broadcast.payload().borrow().len(),
                 None => 0,
             },
-            Self::Alarm(_) | Self::End(_) | Self::Renewal | Self::NewSocket(_) => 0,
+            Self::Alarm(_) | Self::End(_) | Self::Renewal => 0,
         }
     }
 }
@@ -143,18 +139,18 @@ impl Mailbox {
 
     /// Adds a notification if there is space for it. An alarm, an end or a renewal always has space.
     pub(super) fn push_notification(&mut self, instance: u32, notification: Notification) -> bool {
-        use Notification::{Alarm, End, NewSocket, Renewal};
+        use Notification::{Alarm, End, Renewal};
         // Several renewals or ends in a row become one. They count towards no limit, and could otherwise pile up.
         if let Some(MailboxItem::Notification(to, last)) = self.items.back()
             && *to == instance
-            && matches!((last, &notification), (Renewal, Renewal) | (NewSocket(_), NewSocket(_)) | (End(_), End(_)))
+            && matches!((last, &notification), (Renewal, Renewal) | (End(_), End(_)))
         {
             return true;
         }
         let bytes = notification.broadcast_bytes();
         let has_space_for_bytes =
             bytes == 0 || self.broadcast_bytes == 0 || self.broadcast_bytes + bytes <= MAX_BROADCAST_BYTES;
-        let is_unlimited = matches!(notification, Alarm(_) | End(_) | Renewal | NewSocket(_));
+        let is_unlimited = matches!(notification, Alarm(_) | End(_) | Renewal);
         let has_space = is_unlimited || (self.infos < MAX_INFOS && has_space_for_bytes);
         if has_space {
             self.put(MailboxItem::Notification(instance, notification));
@@ -174,14 +170,6 @@ impl Mailbox {
             }
         }
         joins
-    }
-
-    /// When the socket that the channel still has expires, if a new socket waits in the mailbox.
-    pub(super) fn old_socket_deadline(&self) -> Option<ExpiryTime> {
-        self.items.iter().find_map(|item| match item {
-            MailboxItem::Notification(_, Notification::NewSocket(old_expiry)) => old_expiry.deadline(),
-            _ => None,
-        })
     }
 
     /// Empties the mailbox, and returns the work that the channel `instance` may still do: its infos, and the client's
@@ -257,10 +245,7 @@ impl Mailbox {
                     self.leaves += 1;
                 }
             }
-            MailboxItem::Notification(
-                _,
-                Notification::Alarm(_) | Notification::End(_) | Notification::Renewal | Notification::NewSocket(_),
-            ) => {}
+            MailboxItem::Notification(_, Notification::Alarm(_) | Notification::End(_) | Notification::Renewal) => {}
             MailboxItem::Notification(_, notification) => {
                 self.infos += 1;
                 self.broadcast_bytes += notification.broadcast_bytes();
@@ -287,10 +272,7 @@ impl Mailbox {
                     self.restart_leave();
                 }
             }
-            MailboxItem::Notification(
-                _,
-                Notification::Alarm(_) | Notification::End(_) | Notification::Renewal | Notification::NewSocket(_),
-            ) => {}
+            MailboxItem::Notification(_, Notification::Alarm(_) | Notification::End(_) | Notification::Renewal) => {}
             MailboxItem::Notification(_, notification) => {
                 self.infos -= 1;
                 self.broadcast_bytes -= notification.broadcast_bytes();

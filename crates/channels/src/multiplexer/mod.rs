@@ -62,7 +62,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::SystemTime;
 
-use expiry::Replacement;
 use mailbox::Notification;
 use open_socket::{OpenSocket, SocketState};
 use wingbeat_transport::{self as transport, Cause, Closed, Handler};
@@ -154,15 +153,6 @@ impl<S: Socket> Multiplexer<S> {
         }
     }
 
-    #[cold]
-    fn replace_socket(&mut self, Replacement { socket, old_deadline }: Replacement, cx: &mut transport::Context<'_>) {
-        let SocketPhase::Open(client, _) = &mut self.phase else { return };
-        let socket = socket.take().expect("a renewal returns a socket of the same type");
-        let renewed = Arc::new(client.with_socket(socket));
-        discard(std::mem::replace(client, renewed));
-        self.with_open(|open| open.handle_new_socket(old_deadline, cx));
-    }
-
     fn handle_control(&self, control: Control<'_>) {
         if let SocketPhase::Open(client, _) = &self.phase {
             client.socket.handle_control(control);
@@ -192,14 +182,7 @@ impl<S: Socket> Handler for Multiplexer<S> {
     }
 
     fn handle_info(&mut self, info: transport::Info, cx: &mut transport::Context<'_>) {
-        let mut replacement = None;
-        self.with_open(|open| {
-            open.handle_info(info, cx);
-            replacement = open.take_replacement();
-        });
-        if let Some(replacement) = replacement {
-            self.replace_socket(*replacement, cx);
-        }
+        self.with_open(|open| open.handle_info(info, cx));
     }
 
     fn handle_ping(&mut self, payload: &[u8], _: &mut transport::Context<'_>) {
@@ -259,6 +242,9 @@ impl OpenSocket<'_> {
         }
         if !self.has_ended && self.has_backpressure() {
             self.apply_backpressure(cx);
+        }
+        if self.must_reconnect() && !self.has_ended {
+            self.close_when_answered(cx);
         }
     }
 

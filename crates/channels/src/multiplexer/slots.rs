@@ -263,6 +263,11 @@ impl TopicSlots {
         waiting
     }
 
+    /// Whether no callback is running, so that no message waits.
+    pub(super) fn are_idle(&self) -> bool {
+        self.busy().next().is_none()
+    }
+
     fn busy(&self) -> impl Iterator<Item = &Busy> {
         self.0.iter().filter_map(|slot| match &slot.stage {
             SlotStage::Busy(busy) => Some(&**busy),

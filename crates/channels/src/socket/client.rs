@@ -17,7 +17,7 @@ use wingbeat_transport::{ConnectionHandle, SocketOptions};
 
 use super::options::MountOptions;
 use super::routes::RouteTable;
-use super::{Socket, Transport};
+use super::{ReconnectWatch, Socket, Transport};
 use crate::access::{Access, CheckedUpTo, CurrentSession};
 use crate::handle::{EndpointHandle, EndpointState};
 use crate::limits::MountLimits;
@@ -36,21 +36,6 @@ pub(crate) struct TypedClient<S> {
 
 impl<S: Socket> TypedClient<S> {
     pub(crate) fn new(client: Client, socket: S) -> Self {
-        Self { socket, client }
-    }
-
-    /// The same client with a renewed socket. Each channel keeps the old value until its running callback has ended.
-    pub(crate) fn with_socket(&self, socket: S) -> Self {
-        let client = Client {
-            id: self.id.clone(),
-            logged_out: self.logged_out.load(Ordering::Relaxed).into(),
-            checked: self.checked.clone(),
-            session: CurrentSession::new(None),
-            heartbeat_ms: self.heartbeat_ms.load(Ordering::Relaxed).into(),
-            connection: self.connection.clone(),
-            mounted: self.mounted.clone(),
-            ..self.client
-        };
         Self { socket, client }
     }
 
@@ -215,6 +200,7 @@ pub(crate) struct MountState {
     pub(crate) started_at: Instant,
     /// Limits the warnings about topics that no channel serves.
     pub(crate) unmatched_log: LogThrottle,
+    pub(crate) reconnects: ReconnectWatch,
 }
 
 impl MountState {

@@ -20,7 +20,7 @@ pub use drainer::{DrainOptions, Drainer};
 pub use login_time::LoginTime;
 pub(crate) use options::DEFAULT_TIMEOUT;
 pub use options::MountOptions;
-pub(crate) use renewal::{KeptRequest, Renewal, Renewed, expiry_of};
+pub(crate) use renewal::{KeptRequest, RECONNECT_REASON, ReconnectWatch, Renewal, RenewalEffect, Renewed, expiry_of};
 pub(crate) use routes::{Route, RouteTable};
 pub use routes::{RouteOptions, Routes};
 pub(crate) use session::SessionHook;
@@ -92,6 +92,9 @@ pub trait Socket: Sized + Send + Sync + 'static {
 
     /// Returns the time at which the client's credentials expire. Default: `None`, which means never.
     ///
+    /// You don't need this method if `connect` uses [`ConnectInfo::login`], which applies the token's expiry. If both
+    /// give a time, the earlier one applies.
+    ///
     /// The server calls this once after `connect`, and rejects the client if the time has already passed. When the
     /// socket expires, the server closes the connection with code 1001, and the channels close with
     /// [`Reason::Expired`](crate::Reason::Expired). Phoenix clients then reconnect with new params.
@@ -101,9 +104,8 @@ pub trait Socket: Sized + Send + Sync + 'static {
     ///
     /// # Renewal
     /// If the socket has an [`id`](Self::id), Wingbeat's clients renew it before it expires. They send new params and a
-    /// new auth token, which [`connect`](Self::connect) has 10 s to verify. The new expiry time applies if `connect`
-    /// returns a socket with the same ID and [`reauth`](Self::reauth) accepts that socket. Otherwise, the old expiry
-    /// time still applies.
+    /// new auth token, which [`connect`](Self::connect) has 10 s to verify. If `connect` returns a socket with the same
+    /// ID, [`reauth`](Self::reauth) decides what happens next. Otherwise, the old expiry time still applies.
     ///
     /// A client can renew once per second on average, in bursts of up to 10. Its new credentials are limited to 64 KiB.
     fn expires_at(&self) -> Option<SystemTime> {
@@ -115,43 +117,30 @@ pub trait Socket: Sized + Send + Sync + 'static {
     /// `renewed` is the socket that `connect` returned for the client's new credentials. It has the same
     /// [`id`](Self::id) as `self`.
     ///
-    /// # Keeping your channels' state
+    /// # Applying new permissions without a reconnect
     /// If you implement this method and return `Ok`, the server keeps `self` and its channels until `renewed`
-    /// [expires](Self::expires_at), and doesn't call `join` again. You must therefore compare the permissions yourself.
+    /// [expires](Self::expires_at), even if the two sockets differ. You must therefore compare the permissions yourself.
     /// If you reject the renewal, the socket closes at its old expiry time, and the client reconnects.
     ///
     /// Alternatively, keep the permissions behind a lock, replace them here, and check them in
     /// [`Channel::handle_socket_renewal`](crate::Channel::handle_socket_renewal).
     ///
     /// # Default behavior
-    /// By default, `renewed` replaces this socket, and each channel that has called
-    /// [`Context::socket`](crate::Context::socket) must pass [`join`](crate::Channel::join) again:
+    /// If you don't implement this method, a renewal either changes nothing or makes the client reconnect:
     ///
-    /// - The old channel's `terminate` runs first, with the old socket and
-    ///   [`Reason::Duplicate`](crate::Reason::Duplicate). The channel that `join` returns then takes its place.
-    /// - The client stays in the topic, and keeps its presence and its place in a room. If the new channel subscribes
-    ///   to the same topic or tracks the same key as the old one, it takes over that subscription or presence.
-    /// - The server drops the join reply, and anything that either callback pushes or broadcasts through its context.
-    /// - Handles that the earlier `join` took from [`Context::handle`](crate::Context::handle) stop delivering info
-    ///   messages and questions, so a timer that `join` starts doesn't fire twice.
-    /// - If `join` rejects the client, the client receives `phx_error` with the reason `token_expired`, and tries to
-    ///   rejoin.
+    /// - If `connect` uses [`ConnectInfo::login`] and `renewed` equals this socket, only the expiry time changes. The
+    ///   channels keep their state, and no callback runs.
+    /// - Otherwise, the server waits up to 10 s for running callbacks to reply, and then closes the connection with
+    ///   code 1001 and the reason `socket_changed`. The client reconnects with its new token and rejoins its topics.
+    ///   The server doesn't wait for replies that you send later through a [`SocketRef`](crate::SocketRef).
     ///
-    /// In a few cases, the server can't replace a channel seamlessly. It then sends `phx_error`, and the client rejoins
-    /// on the same connection:
-    ///
-    /// | when | if |
-    /// |---|---|
-    /// | at the renewal | `join` returns a different `deaf_to` list, or enters a room with a different meta |
-    /// | at the renewal | the first `join` was still running, and sends an info message to its own channel |
-    /// | at the renewal | the join payload is larger than 16 KiB |
-    /// | when the old token expires | a callback that was running at the renewal still hasn't returned |
-    /// | when the old token expires | a handle, `SocketRef` or subscription from a callback other than `join` still exists, because `join` can't check it |
+    /// The server logs a warning if clients reconnect at every renewal.
     ///
     /// # Errors
     /// Return an error to reject the renewal. The client receives it as an `error` reply.
     fn reauth(&self, renewed: Self) -> Result<(), Refusal> {
-        renewal::replace_with(renewed);
+        let _ = renewed;
+        renewal::default_reauth();
         Ok(())
     }
 

@@ -1,12 +1,17 @@
-//! Checks the fresh credentials of an open socket, with the application's `connect`. `connect` does not get the header
-//! fields, the session and the extensions of the original request again. Credentials in them are as old as the
-//! connection, and could otherwise renew it for ever.
+//! A renewal: the client of an open socket sends new credentials, and the application's `connect` checks them like a
+//! login. A renewal never rebuilds a channel. It has one of three [effects](RenewalEffect), which
+//! `multiplexer/expiry.rs` carries out.
+//!
+//! `connect` does not get the header fields, the session and the extensions of the original request again. Credentials
+//! in them are as old as the connection, and could otherwise renew it forever.
 
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
+use std::num::NonZero;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, SystemTime};
 
 use http::Uri;
@@ -14,13 +19,13 @@ use http::uri::Scheme;
 use serde::Deserialize;
 use serde_json::json;
 use tracing::Instrument as _;
+use wingbeat_base::{ExpiryTime, LogThrottle};
 use wingbeat_phoenix::PayloadRef;
 use wingbeat_transport::hooks::timeout;
 use wingbeat_transport::mount::PathParams;
 
 use super::{ConnectInfo, LoginTime, MountState, Socket, TypedClient};
 use crate::callback::catch;
-use crate::info::Info;
 use crate::params::Params;
 use crate::refusal::Refusal;
 use crate::token::TokenError;
@@ -30,6 +35,12 @@ const MAX_PAYLOAD_BYTES: usize = 64 << 10;
 
 /// How long the check of new credentials may take. It equals the default time limit of `connect`.
 const TIME_LIMIT: Duration = Duration::from_secs(10);
+
+/// The reason in the Close frame when a renewal makes the client reconnect.
+pub(crate) const RECONNECT_REASON: &str = "socket_changed";
+
+/// After this many renewals in a row have changed a socket, the server suspects that every renewal does.
+const SUSPICIOUS_CHANGES: u32 = 3;
 
 /// The parts of a socket's request that `connect` gets again at each renewal.
 pub(crate) struct KeptRequest {
@@ -50,16 +61,33 @@ thread_local! {
     /// The URI and the path variables of the last client that connected on this thread. Most clients have the same
     /// ones, and so can share one copy.
     static LAST_TARGET: RefCell<Arc<ConnectTarget>> = RefCell::default();
-    /// The new socket, on its way from the default `Socket::reauth` back to its caller. The method takes the socket by
-    /// value, and nothing else shows whether the application has implemented it.
-    static REPLACEMENT: Cell<Option<Info>> = const { Cell::new(None) };
+    /// Whether the default `Socket::reauth` has run. Nothing else shows whether the application has implemented it.
+    static IS_DEFAULT_REAUTH: Cell<bool> = const { Cell::new(false) };
 }
 
-/// An accepted renewal.
+/// A renewal whose credentials are valid.
 pub(crate) struct Renewed {
     pub(crate) expires_at: Option<SystemTime>,
-    /// The socket that replaces the old one, with its type erased. `None` if the application's `reauth` has taken it.
-    pub(crate) socket: Option<Info>,
+    pub(crate) effect: RenewalEffect,
+}
+
+/// What a renewal does to its connection.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RenewalEffect {
+    /// The application's `Socket::reauth` has accepted the new socket, so each channel runs `handle_socket_renewal`.
+    Applied,
+    /// The new socket equals the old one, so the channels notice nothing.
+    Unchanged,
+    /// The new socket differs from the old one or cannot be compared with it, so the client must join its topics again
+    /// on a new connection.
+    Reconnect,
+}
+
+/// Warns if the clients of a mount reconnect at every renewal.
+pub(crate) struct ReconnectWatch {
+    /// How many renewals in a row have changed their socket.
+    changes: AtomicU32,
+    warnings: LogThrottle,
 }
 
 /// The payload of a `reauth` (protocol.md). The fields are named so that the log and the inspector mask their values as
@@ -135,8 +163,8 @@ impl<S: Socket> Renewal<S> {
             let renewed = S::connect(&self.params, &self.info).await?;
             let expires_at = expiry_of(&renewed)?;
             check_same_user(client.id.as_deref(), renewed.id().as_deref())?;
-            let socket = call_reauth(&client.socket, renewed)?;
-            Ok::<_, Refusal>(Renewed { expires_at, socket })
+            let effect = decide(&client, renewed, None)?;
+            Ok::<_, Refusal>(Renewed { expires_at, effect })
         }));
         match timeout(TIME_LIMIT, catch(checked)).instrument(client.span()).await {
             Ok(Some(Ok(renewed))) => Ok(renewed),
@@ -151,24 +179,74 @@ impl<S: Socket> Renewal<S> {
     }
 }
 
-/// The default of `Socket::reauth`.
-pub(super) fn replace_with<S: Socket>(renewed: S) {
-    REPLACEMENT.set(Some(Info::new(renewed)));
-}
-
-/// Calls `Socket::reauth`. Returns `renewed` if the socket does not implement that method.
-fn call_reauth<S: Socket>(socket: &S, renewed: S) -> Result<Option<Info>, Refusal> {
-    // A call from elsewhere, such as a unit test of the application, may have left a socket behind.
-    REPLACEMENT.set(None);
-    let accepted = socket.reauth(renewed);
-    let replacement = REPLACEMENT.take();
-    accepted?;
-    match replacement {
-        // `reauth` has passed the call on to the default of a socket that it wraps, so nobody has applied the new rights.
-        Some(inner) if !inner.is::<S>() => Err(Refusal::reason("reauth is not supported")),
-        replacement => Ok(replacement),
+impl Default for ReconnectWatch {
+    fn default() -> Self {
+        Self { changes: AtomicU32::new(0), warnings: LogThrottle::new(Duration::from_mins(1)) }
     }
 }
+
+impl ReconnectWatch {
+    /// Records a renewal with an equal socket. It counts only if it extends the socket's life: a client may send its
+    /// cached token again, and then even a socket that contains the token is equal.
+    pub(crate) fn note_unchanged(&self, old_deadline: ExpiryTime, new_deadline: ExpiryTime) {
+        if new_deadline > old_deadline + Duration::from_millis(500) {
+            self.changes.store(0, Ordering::Relaxed);
+        }
+    }
+
+    fn note_changed(&self, socket: &str) {
+        if self.changes.fetch_add(1, Ordering::Relaxed) >= SUSPICIOUS_CHANGES - 1 {
+            let remedy =
+                "remove the fields that differ between tokens, such as the expiry, or implement Socket::reauth";
+            self.warn(socket, "the new socket never equals the old one", remedy);
+        }
+    }
+
+    fn note_incomparable(&self, socket: &str) {
+        let remedy = "derive PartialEq and end connect with cx.login, or implement Socket::reauth";
+        self.warn(socket, "the server cannot compare the sockets", remedy);
+    }
+
+    fn warn(&self, socket: &str, cause: &str, remedy: &str) {
+        if let Some(suppressed) = self.warnings.admit() {
+            let suppressed = NonZero::new(suppressed);
+            tracing::warn!(socket, cause, remedy, suppressed, "clients reconnect at every renewal");
+        }
+    }
+}
+
+/// The default of `Socket::reauth`.
+pub(crate) fn default_reauth() {
+    IS_DEFAULT_REAUTH.set(true);
+}
+
+/// Lets the application's `Socket::reauth` decide if there is one, and otherwise the comparison of the two sockets.
+fn decide<S: Socket>(
+    client: &TypedClient<S>,
+    renewed: S,
+    compare: Option<CompareSockets>,
+) -> Result<RenewalEffect, Refusal> {
+    // Compare first, because `reauth` consumes the new socket.
+    let is_equal = compare.and_then(|compare| compare(&client.socket, &renewed));
+    // A call from elsewhere, such as a unit test of the application, may have set the flag.
+    IS_DEFAULT_REAUTH.set(false);
+    client.socket.reauth(renewed)?;
+    // The flag is also set if `reauth` has passed the call on to a wrapped socket that has the default. In that case,
+    // too, nobody has applied the new rights.
+    if !IS_DEFAULT_REAUTH.get() {
+        return Ok(RenewalEffect::Applied);
+    }
+
+    let mounted = &client.mounted;
+    match is_equal {
+        Some(true) => return Ok(RenewalEffect::Unchanged),
+        Some(false) => mounted.reconnects.note_changed(mounted.routes.socket_name()),
+        None => mounted.reconnects.note_incomparable(mounted.routes.socket_name()),
+    }
+    Ok(RenewalEffect::Reconnect)
+}
+
+type CompareSockets = fn(&dyn std::any::Any, &dyn std::any::Any) -> Option<bool>;
 
 /// Compares the id of the open socket with that of its new credentials. Clients reconnect at `other_user`, so the
 /// refusal has that field only if there are two users.

@@ -16,6 +16,7 @@ use crate::telemetry::story::{REFUSED, TARGET};
 use crate::telemetry::{Verdict, filter, logged_id};
 
 pub(crate) const EXPIRED: &str = "token expired";
+pub(crate) const CHANGED: &str = "socket changed";
 const REVOKED: &str = "token revoked";
 
 macro_rules! tell {

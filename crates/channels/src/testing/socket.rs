@@ -21,6 +21,7 @@ use super::frame::{self, ServerMessage};
 use super::types::TypeCheck;
 use super::{heartbeats, query};
 use crate::payload::payload_or_panic;
+use crate::socket::RECONNECT_REASON;
 
 /// How long [`TestSocket::close`] waits for the channels to end.
 const CLOSE: Duration = Duration::from_secs(5);
@@ -145,14 +146,15 @@ impl TestSocket {
     /// Renews a socket that [expires](crate::Socket::expires_at) with new params and a new auth token, and waits for
     /// the reply.
     ///
-    /// Test clients never renew automatically. A paused clock doesn't advance the system time, so any token's lifetime
-    /// counts from this call.
+    /// Test clients never renew or reconnect automatically. If the server accepts the credentials but [requires a
+    /// reconnect](crate::Socket::reauth), this method returns `Ok` once the connection has closed.
     ///
     /// # Errors
     /// Returns the rejection's payload if the renewal is rejected, or [`Payload::empty`] if the rejection has none.
     ///
     /// # Panics
-    /// Panics if the connection closes before the reply arrives, or if `params` doesn't serialize to a map.
+    /// Panics if the connection closes for another reason before the reply arrives, or if `params` doesn't serialize to
+    /// a map.
     pub async fn reauth(&self, params: impl Serialize, auth_token: Option<&str>) -> Result<(), Payload> {
         let topic = Topic::from(events::PHOENIX);
         let mut query = query::VSN.to_owned();
@@ -160,7 +162,9 @@ impl TestSocket {
         let credentials = json!({ "auth_query": query, "auth_token": auth_token });
         let message_ref = self.0.send(None, &topic, events::REAUTH, credentials);
         let Some(reply) = self.0.take(|frame| frame.answers(&topic, &message_ref)).await else {
-            panic!("reauth was not answered: {}", self.0.describe_end())
+            let must_reconnect = self.0.client.closed().is_some_and(|close| close.reason() == RECONNECT_REASON);
+            assert!(must_reconnect, "reauth was not answered: {}", self.0.describe_end());
+            return Ok(());
         };
         if reply.event == "ok" { Ok(()) } else { Err(reply.payload) }
     }
