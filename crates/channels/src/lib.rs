@@ -68,6 +68,7 @@ mod times;
 pub mod typescript;
 mod worker;
 
+pub use access::LoginTime;
 pub use api::{ApiOptions, RevokeError};
 pub use channel::{
     Ask, AskError, CallError, Caller, Channel, ChannelHandle, Context, Joined, Outcome, PushError, Reply, ReplyError,
@@ -90,7 +91,7 @@ pub use pubsub::{
 pub use reason::Reason;
 pub use refusal::Refusal;
 pub use socket::{
-    ConnectInfo, Control, DrainOptions, Drainer, LoginTime, MountOptions, RouteOptions, Routes, SessionRequest, Socket,
+    ConnectInfo, Control, DrainOptions, Drainer, MountOptions, RouteOptions, Routes, SessionRequest, Socket,
     Transport,
 };
 pub use telemetry::{

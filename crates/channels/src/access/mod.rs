@@ -26,8 +26,10 @@
 mod accepted;
 pub(crate) mod catch_up;
 mod decision;
+mod login_time;
 mod removal;
 mod removals;
+pub(crate) mod renewal;
 mod revocation;
 mod revocations;
 mod scope;
@@ -37,6 +39,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 pub(crate) use decision::{TokenFacts, TokenVerdict};
+pub use login_time::LoginTime;
 use parking_lot::{Mutex, MutexGuard};
 pub(crate) use removal::{Removal, RemovalCause};
 pub(crate) use removals::{CheckedUpTo, MissCounts, Missed, Removals, StaleLogin};

@@ -5,6 +5,7 @@ use std::sync::Weak;
 
 use wingbeat_phoenix::RefBuf;
 
+use crate::access::renewal::{Renewed};
 use super::alarm::FiredAlarm;
 use super::expiry::ChannelExpiry;
 use super::forwarder::PushForwarder;
@@ -12,7 +13,6 @@ use super::question::Question;
 use super::task::TaskReport;
 use crate::info::Info;
 use crate::refusal::Refusal;
-use crate::socket::Renewed;
 
 /// A command to the handler of a connection, for one of its channels.
 pub(crate) enum ChannelCommand {

@@ -22,6 +22,8 @@ use wingbeat_phoenix::{Serializer, Version};
 use wingbeat_transport::mount::{Answer, Handshake, Mount, Request, Upgrade};
 use wingbeat_transport::{Handler, SocketOptions};
 
+use crate::access::LoginTime;
+use crate::access::renewal::{ReconnectWatch};
 use crate::callback::{catch, poll_once};
 use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
@@ -31,10 +33,7 @@ use crate::multiplexer::{AcceptedClient, Multiplexer};
 use crate::params::{Param, Params};
 use crate::refusal::Refusal;
 use crate::serializers::SerializerId;
-use crate::socket::{
-    ConnectInfo, KeptRequest, LoginTime, MountOptions, MountState, ReconnectWatch, RouteTable, Routes, SessionHook,
-    Socket, Transport, expiry_of,
-};
+use crate::socket::{ConnectInfo, KeptRequest, MountOptions, MountState, RouteTable, Routes, SessionHook, Socket, Transport, expiry_of};
 use crate::sse;
 use crate::telemetry::{ConnectWatch, Histogram, ObservedLimit, PeerIp, Verdict, logged_id, note_request, story};
 use query::{CatchesUp, take_catch_up};
@@ -105,7 +104,7 @@ impl MountState {
             limits_messages,
             max_buckets,
             unmatched_log: LogThrottle::per_second(),
-            reconnects: ReconnectWatch::default(),
+            reconnects: ReconnectWatch::new(socket_name),
             limits,
             options,
             access: endpoint.pubsub().access().clone(),

@@ -8,11 +8,11 @@
 use wingbeat_phoenix::{Message, Outgoing, Ref, Topic, events};
 use wingbeat_transport as transport;
 
+use crate::access::LoginTime;
 use super::open_socket::OpenSocket;
 use crate::access::{RemovalCause, SessionId, StaleLogin};
 use crate::channel::AccessRight;
 use crate::reason::Reason;
-use crate::socket::LoginTime;
 use crate::worker::Deliveries;
 
 impl OpenSocket<'_> {

@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use wingbeat_phoenix::{PayloadRef, Topic};
 
+use crate::access::renewal::{Renewed};
 use super::slots::TopicSlots;
 use crate::refusal::Refusal;
-use crate::socket::{KeptRequest, Renewal, Renewed, Socket, TypedClient, WeakClient};
+use crate::socket::{KeptRequest, Renewal, Socket, TypedClient, WeakClient};
 
 /// A future that checks a client's new credentials.
 type CredentialCheck = Pin<Box<dyn Future<Output = Result<Renewed, Refusal>> + Send>>;

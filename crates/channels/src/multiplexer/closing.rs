@@ -7,6 +7,7 @@ use wingbeat_phoenix::Topic;
 use wingbeat_transport::{self as transport, Cause, Closed};
 use wingbeat_websocket::CloseCode;
 
+use crate::access::renewal::{RECONNECT_REASON};
 use super::mailbox::Mailbox;
 use super::open_socket::OpenSocket;
 use super::slots::SlotStage;
@@ -14,7 +15,7 @@ use crate::access::{RemovalCause, SessionId};
 use crate::channel::QueuedWork;
 use crate::delivery::{MemberId, SOCKET};
 use crate::reason::Reason;
-use crate::socket::{Client, RECONNECT_REASON, Transport, story};
+use crate::socket::{Client, Transport, story};
 use crate::worker::Deliveries;
 
 /// What happens to the events and infos that wait in mailboxes when the connection ends.

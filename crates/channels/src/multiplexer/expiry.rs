@@ -15,6 +15,7 @@ use wingbeat_base::{ExpiryTime, LogThrottle};
 use wingbeat_phoenix::{Message, Name, Outgoing, Payload, Ref, Topic, events};
 use wingbeat_transport as transport;
 
+use crate::access::renewal::{RenewalEffect, Renewed};
 use super::mailbox::Notification;
 use super::open_socket::OpenSocket;
 use super::slots::TopicSlot;
@@ -24,7 +25,7 @@ use crate::channel::{
 use crate::info::Info;
 use crate::limits::{Rate, rate};
 use crate::refusal::{Refusal, to_millis};
-use crate::socket::{KeptRequest, MountState, RenewalEffect, Renewed, story};
+use crate::socket::{KeptRequest, MountState, story};
 use crate::telemetry::{enabled, log_at};
 use crate::worker::post;
 

@@ -66,13 +66,14 @@ use mailbox::Notification;
 use open_socket::{OpenSocket, SocketState};
 use wingbeat_transport::{self as transport, Cause, Closed, Handler};
 
+use crate::access::LoginTime;
 use crate::callback::discard;
 use crate::channel::ChannelCommand;
 use crate::delivery::{SOCKET, SocketCommand};
 use crate::info::Info;
 use crate::limits::CountedConnection;
 use crate::serializers::SerializerId;
-use crate::socket::{Control, KeptRequest, LoginTime, MountState, Socket, Transport, TypedClient, story};
+use crate::socket::{Control, KeptRequest, MountState, Socket, Transport, TypedClient, story};
 use crate::telemetry::{PeerIp, Telemetry, logged_id};
 
 /// A client that `Socket::connect` has accepted, before its connection is open.

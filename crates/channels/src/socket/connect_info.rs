@@ -11,7 +11,7 @@ use http::request::Parts;
 use http::uri::{Authority, Scheme};
 use wingbeat_transport::mount::PathParams;
 
-use super::login_time::LoginTime;
+use crate::access::LoginTime;
 use super::session::CookieSession;
 use crate::handle::{EndpointHandle, EndpointState};
 use crate::sse::IsSse;

@@ -5,7 +5,6 @@ mod connect_info;
 #[cfg(feature = "typescript")]
 pub(crate) mod declared_types;
 mod drainer;
-mod login_time;
 mod options;
 mod renewal;
 mod routes;
@@ -17,16 +16,16 @@ use std::time::SystemTime;
 pub(crate) use client::{Client, MountState, TypedClient, WeakClient};
 pub use connect_info::ConnectInfo;
 pub use drainer::{DrainOptions, Drainer};
-pub use login_time::LoginTime;
 pub(crate) use options::DEFAULT_TIMEOUT;
 pub use options::MountOptions;
-pub(crate) use renewal::{KeptRequest, RECONNECT_REASON, ReconnectWatch, Renewal, RenewalEffect, Renewed, expiry_of};
+pub(crate) use renewal::{KeptRequest, Renewal, expiry_of};
 pub(crate) use routes::{Route, RouteTable};
 pub use routes::{RouteOptions, Routes};
 pub(crate) use session::SessionHook;
 pub use session::SessionRequest;
 use wingbeat_phoenix::{PayloadRef, Topic};
 
+use crate::access::renewal::default_reauth;
 use crate::params::Params;
 use crate::refusal::Refusal;
 
@@ -140,7 +139,7 @@ pub trait Socket: Sized + Send + Sync + 'static {
     /// Return an error to reject the renewal. The client receives it as an `error` reply.
     fn reauth(&self, renewed: Self) -> Result<(), Refusal> {
         let _ = renewed;
-        renewal::default_reauth();
+        default_reauth();
         Ok(())
     }
 

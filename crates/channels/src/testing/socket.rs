@@ -15,13 +15,13 @@ use wingbeat_transport::CloseCode;
 use wingbeat_transport::in_memory::MemoryClient;
 use wingbeat_transport::workers::ConnectionId;
 
+use crate::access::renewal::{RECONNECT_REASON};
 use super::channel::{MessageRef, TestChannel};
 use super::endpoint::{Kit, TestEndpoint};
 use super::frame::{self, ServerMessage};
 use super::types::TypeCheck;
 use super::{heartbeats, query};
 use crate::payload::payload_or_panic;
-use crate::socket::RECONNECT_REASON;
 
 /// How long [`TestSocket::close`] waits for the channels to end.
 const CLOSE: Duration = Duration::from_secs(5);
