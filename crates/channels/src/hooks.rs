@@ -33,7 +33,7 @@ use crate::history::now;
 pub use crate::pubsub::sending::LogConfirmation;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
-use crate::socket::{TypedClient, story};
+use crate::socket::{ConnectInfo, TypedClient, story};
 pub use crate::telemetry::note_broker_delay;
 use crate::telemetry::{PeerIp, client_span};
 #[cfg(feature = "testing")]
@@ -68,6 +68,11 @@ pub fn name_in_log<C: Channel>(cx: &Context<C>) -> tracing::span::EnteredSpan {
 /// need this, because they go on with fewer rights when their token has expired.
 pub fn ask_for_credentials<C: Channel>(cx: &mut Context<C>) {
     cx.ask_for_credentials();
+}
+
+/// Gives a socket the session of its token, for a `connect` that checks revocations by itself.
+pub fn note_session<A>(cx: &ConnectInfo<A>, session: Option<&str>) {
+    cx.login.lock().session = session.map(Into::into);
 }
 
 /// Whether a topic looks like a pattern.

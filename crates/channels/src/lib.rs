@@ -91,8 +91,7 @@ pub use pubsub::{
 pub use reason::Reason;
 pub use refusal::Refusal;
 pub use socket::{
-    ConnectInfo, Control, DrainOptions, Drainer, MountOptions, RouteOptions, Routes, SessionRequest, Socket,
-    Transport,
+    ConnectInfo, Control, DrainOptions, Drainer, MountOptions, RouteOptions, Routes, SessionRequest, Socket, Transport,
 };
 pub use telemetry::{
     ChannelStats, ObservedConnect, ObservedJoin, ObservedLimit, ObservedPush, ObservedTerminate, Observer, Verdict,

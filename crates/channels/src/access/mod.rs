@@ -26,6 +26,7 @@
 mod accepted;
 pub(crate) mod catch_up;
 mod decision;
+pub(crate) mod login;
 mod login_time;
 mod removal;
 mod removals;

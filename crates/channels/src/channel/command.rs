@@ -5,12 +5,12 @@ use std::sync::Weak;
 
 use wingbeat_phoenix::RefBuf;
 
-use crate::access::renewal::{Renewed};
 use super::alarm::FiredAlarm;
 use super::expiry::ChannelExpiry;
 use super::forwarder::PushForwarder;
 use super::question::Question;
 use super::task::TaskReport;
+use crate::access::renewal::Renewed;
 use crate::info::Info;
 use crate::refusal::Refusal;
 

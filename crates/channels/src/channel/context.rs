@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
-use wingbeat_base::ExpiryTime;
 use wingbeat_base::escaped::Escaped;
 use wingbeat_base::warn_throttled;
+use wingbeat_base::{ExpiryTime, wall_time};
 use wingbeat_phoenix::{EncodeError, IntoPayload, Outgoing, Payload, RefBuf, Topic, events};
 use wingbeat_transport::hooks::Shedding;
 use wingbeat_transport::{ConnectionHandle, EncodedMessage, SendError};
@@ -235,7 +235,7 @@ impl<C: Channel> Context<C> {
     /// an `await` has [`MountOptions::shutdown_grace`](crate::MountOptions) to finish, but its pushes are dropped. A
     /// `reauth` event that is queued behind that callback doesn't renew the channel.
     pub fn expire_at(&mut self, at: SystemTime) {
-        self.expire_in(at.duration_since(SystemTime::now()).unwrap_or_default());
+        self.expire_in(at.duration_since(wall_time()).unwrap_or_default());
     }
 
     /// Like [`expire_at`](Self::expire_at), but takes a duration from now.

@@ -16,6 +16,7 @@ use std::task::Poll;
 use bytes::Bytes;
 use http::request::Parts;
 use http::{Method, StatusCode, Version as HttpVersion};
+use parking_lot::Mutex;
 use wingbeat_base::LogThrottle;
 use wingbeat_phoenix::hooks::TopicPattern;
 use wingbeat_phoenix::{Serializer, Version};
@@ -23,7 +24,7 @@ use wingbeat_transport::mount::{Answer, Handshake, Mount, Request, Upgrade};
 use wingbeat_transport::{Handler, SocketOptions};
 
 use crate::access::LoginTime;
-use crate::access::renewal::{ReconnectWatch};
+use crate::access::renewal::ReconnectWatch;
 use crate::callback::{catch, poll_once};
 use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
@@ -33,7 +34,10 @@ use crate::multiplexer::{AcceptedClient, Multiplexer};
 use crate::params::{Param, Params};
 use crate::refusal::Refusal;
 use crate::serializers::SerializerId;
-use crate::socket::{ConnectInfo, KeptRequest, MountOptions, MountState, RouteTable, Routes, SessionHook, Socket, Transport, expiry_of};
+use crate::socket::{
+    ConnectInfo, KeptRequest, LoggedIn, MountOptions, MountState, RouteTable, Routes, SessionHook, Socket, Transport,
+    log_in, name_user,
+};
 use crate::sse;
 use crate::telemetry::{ConnectWatch, Histogram, ObservedLimit, PeerIp, Verdict, logged_id, note_request, story};
 use query::{CatchesUp, take_catch_up};
@@ -181,14 +185,9 @@ impl MountState {
         let _stopwatch = self.telemetry.recorder.stopwatch(|| Some(&self.connect_durations));
         let connecting = ConnectWatch::begin(&self.telemetry, type_name::<S>(), self.options.log);
         let connected = pin!(Some(connecting.within(async {
-            let socket = S::connect(params, info).await?;
-            let id = socket.id();
-            let name_user = |refusal: Refusal| match &id {
-                Some(id) => refusal.with_socket_id(id),
-                None => refusal,
-            };
-            let expiry = expiry_of(&socket).map_err(name_user)?.map(|at| Box::new((at, KeptRequest::of(info))));
-            let counted = self.count_connection(id.as_deref()).map_err(name_user)?;
+            let LoggedIn { socket, id, expires_at, .. } = log_in::<S>(params, info).await?;
+            let expiry = expires_at.map(|at| Box::new((at, KeptRequest::of(info))));
+            let counted = self.count_connection(id.as_deref()).map_err(|refusal| name_user(refusal, id.as_deref()))?;
             let mounted = self.clone();
             let peer = PeerIp::new(info.peer_addr);
             let login_time = info.login_time;
@@ -293,7 +292,8 @@ impl MountState {
         let values = self.options.values.clone();
         let endpoint = self.state();
         let Request { head, peer_addr, scheme, path_params, .. } = request;
-        ConnectInfo { endpoint, head, peer_addr, scheme, path_params, auth_token, session, values, login_time }
+        let login = Mutex::default();
+        ConnectInfo { endpoint, head, peer_addr, scheme, path_params, auth_token, session, values, login_time, login }
     }
 
     /// The serializer for the protocol version in a client's parameter `vsn`.

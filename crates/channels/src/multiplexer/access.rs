@@ -8,9 +8,8 @@
 use wingbeat_phoenix::{Message, Outgoing, Ref, Topic, events};
 use wingbeat_transport as transport;
 
-use crate::access::LoginTime;
 use super::open_socket::OpenSocket;
-use crate::access::{RemovalCause, SessionId, StaleLogin};
+use crate::access::{LoginTime, RemovalCause, SessionId, StaleLogin};
 use crate::channel::AccessRight;
 use crate::reason::Reason;
 use crate::worker::Deliveries;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use wingbeat_phoenix::{PayloadRef, Topic};
 
-use crate::access::renewal::{Renewed};
 use super::slots::TopicSlots;
+use crate::access::renewal::Renewed;
 use crate::refusal::Refusal;
 use crate::socket::{KeptRequest, Renewal, Socket, TypedClient, WeakClient};
 

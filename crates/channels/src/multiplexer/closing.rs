@@ -7,10 +7,10 @@ use wingbeat_phoenix::Topic;
 use wingbeat_transport::{self as transport, Cause, Closed};
 use wingbeat_websocket::CloseCode;
 
-use crate::access::renewal::{RECONNECT_REASON};
 use super::mailbox::Mailbox;
 use super::open_socket::OpenSocket;
 use super::slots::SlotStage;
+use crate::access::renewal::RECONNECT_REASON;
 use crate::access::{RemovalCause, SessionId};
 use crate::channel::QueuedWork;
 use crate::delivery::{MemberId, SOCKET};

@@ -11,14 +11,14 @@ use tokio::task::AbortHandle;
 use tracing::Level;
 use wingbeat_base::alarms::AlarmTime;
 use wingbeat_base::bucket::Bucket;
-use wingbeat_base::{ExpiryTime, LogThrottle};
+use wingbeat_base::{ExpiryTime, LogThrottle, wall_time};
 use wingbeat_phoenix::{Message, Name, Outgoing, Payload, Ref, Topic, events};
 use wingbeat_transport as transport;
 
-use crate::access::renewal::{RenewalEffect, Renewed};
 use super::mailbox::Notification;
 use super::open_socket::OpenSocket;
 use super::slots::TopicSlot;
+use crate::access::renewal::{RenewalEffect, Renewed};
 use crate::channel::{
     ChannelCommand, ChannelExpiry, ExpiryAlarm, ExpiryPlan, FiredAlarm, RenewalResult, next_reminder,
 };
@@ -268,10 +268,10 @@ impl OpenSocket<'_> {
 }
 
 fn deadline_of(expires_at: Option<SystemTime>) -> ExpiryTime {
-    // Read `ExpiryTime` before `SystemTime`. If the thread pauses between the two reads, the deadline then becomes
+    // Read `ExpiryTime` before the wall time. If the thread pauses between the two reads, the deadline then becomes
     // earlier, never later.
     let now = ExpiryTime::now();
-    let lifetime = expires_at.map_or(MAX_LIFETIME, |at| at.duration_since(SystemTime::now()).unwrap_or_default());
+    let lifetime = expires_at.map_or(MAX_LIFETIME, |at| at.duration_since(wall_time()).unwrap_or_default());
     now + lifetime.min(MAX_LIFETIME)
 }
 

@@ -4,6 +4,7 @@
 use std::any::type_name;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use wingbeat_base::wall_time;
 use wingbeat_transport as transport;
 use wingbeat_transport::workers::{ConnectionId, Turn};
 
@@ -44,7 +45,7 @@ impl OpenSocket<'_> {
     pub(super) fn describe(&self, cx: &transport::Context<'_>) -> UserConnection {
         let joined = self.slots.iter().filter(|slot| status(slot) == ChannelStatus::Joined);
         // The deadline comes from another clock. Rounding restores the whole second that the token has.
-        let rounded = |remaining| unix_seconds(SystemTime::now() + remaining + Duration::from_millis(500));
+        let rounded = |remaining| unix_seconds(wall_time() + remaining + Duration::from_millis(500));
         UserConnection {
             node: self.pubsub().node_name().to_owned(),
             transport: self.client.transport_name().to_owned(),

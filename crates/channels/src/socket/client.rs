@@ -15,10 +15,10 @@ use wingbeat_phoenix::hooks::shorten;
 use wingbeat_phoenix::{Requirement, Serializer};
 use wingbeat_transport::{ConnectionHandle, SocketOptions};
 
-use crate::access::renewal::{ReconnectWatch};
 use super::options::MountOptions;
 use super::routes::RouteTable;
 use super::{Socket, Transport};
+use crate::access::renewal::ReconnectWatch;
 use crate::access::{Access, CheckedUpTo, CurrentSession};
 use crate::handle::{EndpointHandle, EndpointState};
 use crate::limits::MountLimits;

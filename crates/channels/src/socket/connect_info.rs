@@ -9,10 +9,12 @@ use std::sync::Arc;
 use http::header::{AUTHORIZATION, HOST, USER_AGENT};
 use http::request::Parts;
 use http::uri::{Authority, Scheme};
+use parking_lot::Mutex;
 use wingbeat_transport::mount::PathParams;
 
-use crate::access::LoginTime;
 use super::session::CookieSession;
+use crate::access::LoginTime;
+use crate::access::login::Login;
 use crate::handle::{EndpointHandle, EndpointState};
 use crate::sse::IsSse;
 use crate::token::Tokens;
@@ -45,6 +47,8 @@ pub struct ConnectInfo<A> {
     pub(crate) session: Option<CookieSession>,
     pub(crate) values: MountValues,
     pub(crate) login_time: LoginTime,
+    /// Behind a lock, because `connect` gets only a shared reference.
+    pub(crate) login: Mutex<Login>,
 }
 
 impl<A> ConnectInfo<A> {

@@ -5,6 +5,7 @@ mod connect_info;
 #[cfg(feature = "typescript")]
 pub(crate) mod declared_types;
 mod drainer;
+mod login;
 mod options;
 mod renewal;
 mod routes;
@@ -16,9 +17,10 @@ use std::time::SystemTime;
 pub(crate) use client::{Client, MountState, TypedClient, WeakClient};
 pub use connect_info::ConnectInfo;
 pub use drainer::{DrainOptions, Drainer};
+pub(crate) use login::{LoggedIn, log_in, name_user};
 pub(crate) use options::DEFAULT_TIMEOUT;
 pub use options::MountOptions;
-pub(crate) use renewal::{KeptRequest, Renewal, expiry_of};
+pub(crate) use renewal::{KeptRequest, Renewal};
 pub(crate) use routes::{Route, RouteTable};
 pub use routes::{RouteOptions, Routes};
 pub(crate) use session::SessionHook;
@@ -42,6 +44,9 @@ use crate::refusal::Refusal;
 /// #     }
 /// #     async fn handle_in(&mut self, _: RawEvent, _: &mut Context<Self>) -> Outcome { Outcome::NoReply }
 /// # }
+/// use wingbeat_channels::token::VerifyOptions;
+///
+/// #[derive(PartialEq)]
 /// struct UserSocket {
 ///     user_id: u64, // channels read `cx.socket().user_id`
 /// }
@@ -54,8 +59,8 @@ use crate::refusal::Refusal;
 ///     }
 ///
 ///     async fn connect(params: &Params, cx: &ConnectInfo<()>) -> Result<Self, Refusal> {
-///         let user_id = cx.tokens().verify("user socket", params.get("token"))?;
-///         Ok(Self { user_id })
+///         let token = cx.tokens().verify_dated("user socket", params.get("token"), VerifyOptions::DEFAULT)?;
+///         cx.login(&token, Self { user_id: token.data })
 ///     }
 ///
 ///     fn id(&self) -> Option<String> {
@@ -77,6 +82,8 @@ pub trait Socket: Sized + Send + Sync + 'static {
     fn channels(routes: &mut Routes<Self>);
 
     /// Authenticates a connecting client, and either returns its socket or rejects it.
+    ///
+    /// If the client has a token, verify it, and return the socket through [`ConnectInfo::login`].
     ///
     /// This runs for every GET request to the mount, even one that can't be upgraded. It also runs to verify new
     /// credentials for a socket that [expires](Self::expires_at). If it panics, the server returns 500.

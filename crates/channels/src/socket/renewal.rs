@@ -8,22 +8,22 @@ use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use http::Uri;
 use http::uri::Scheme;
+use parking_lot::Mutex;
 use tracing::Instrument as _;
 use wingbeat_phoenix::PayloadRef;
 use wingbeat_transport::hooks::timeout;
 use wingbeat_transport::mount::PathParams;
 
-use super::{ConnectInfo, MountState, Socket, TypedClient};
+use super::{ConnectInfo, LoggedIn, MountState, Socket, TypedClient, log_in};
 use crate::access::LoginTime;
 use crate::access::renewal::{ReauthCredentials, Renewed, check_same_user, decide};
 use crate::callback::catch;
 use crate::params::Params;
 use crate::refusal::Refusal;
-use crate::token::TokenError;
 
 /// How long the check of new credentials may take. It equals the default time limit of `connect`.
 const TIME_LIMIT: Duration = Duration::from_secs(10);
@@ -76,7 +76,7 @@ impl KeptRequest {
 }
 
 impl<S: Socket> Renewal<S> {
-    /// Reads the payload of a `reauth`. A refusal never quotes the payload, which holds credentials.
+    /// Reads the payload of a `reauth`.
     pub(crate) fn read(payload: PayloadRef<'_>, kept: &KeptRequest, mounted: &MountState) -> Result<Self, Refusal> {
         let ReauthCredentials { auth_query, auth_token } = ReauthCredentials::read(payload)?;
         let params = Params::with_path(&auth_query, &kept.target.path_params).map_err(Refusal::reason)?;
@@ -92,6 +92,7 @@ impl<S: Socket> Renewal<S> {
             session: None,
             values: mounted.options.values.clone(),
             login_time: LoginTime::now(),
+            login: Mutex::default(),
         };
         Ok(Self { params, info })
     }
@@ -99,11 +100,10 @@ impl<S: Socket> Renewal<S> {
     /// Checks the new credentials with `connect` and `Socket::reauth`.
     pub(crate) async fn check(self, client: Arc<TypedClient<S>>) -> Result<Renewed, Refusal> {
         let checked = pin!(Some(async {
-            let renewed = S::connect(&self.params, &self.info).await?;
-            let expires_at = expiry_of(&renewed)?;
-            check_same_user(client.id.as_deref(), renewed.id().as_deref())?;
-            let reauth = |renewed| client.socket.reauth(renewed);
-            let effect = decide(None, || reauth(renewed), &client.mounted.reconnects)?;
+            let LoggedIn { socket, id, expires_at, login } = log_in::<S>(&self.params, &self.info).await?;
+            check_same_user(client.id.as_deref(), id.as_deref())?;
+            let is_equal = login.are_equal(&client.socket, &socket);
+            let effect = decide(is_equal, || client.socket.reauth(socket), &client.mounted.reconnects)?;
             Ok::<_, Refusal>(Renewed { expires_at, effect })
         }));
         match timeout(TIME_LIMIT, catch(checked)).instrument(client.span()).await {
@@ -116,15 +116,5 @@ impl<S: Socket> Renewal<S> {
             Ok(None) => Err(Refusal::reason("reauth crashed")),
             Err(_) => Err(Refusal::reason("reauth timeout")),
         }
-    }
-}
-
-/// The expiry of a socket that `connect` has returned. If that time has passed, the client is refused. Accepting the
-/// connection and closing it at once would be worse, because a client retries sooner after a connection that has
-/// opened.
-pub(crate) fn expiry_of<S: Socket>(socket: &S) -> Result<Option<SystemTime>, Refusal> {
-    match socket.expires_at() {
-        Some(at) if at <= SystemTime::now() => Err(TokenError::Expired.into()),
-        expires_at => Ok(expires_at),
     }
 }

@@ -15,12 +15,12 @@ use wingbeat_transport::CloseCode;
 use wingbeat_transport::in_memory::MemoryClient;
 use wingbeat_transport::workers::ConnectionId;
 
-use crate::access::renewal::{RECONNECT_REASON};
 use super::channel::{MessageRef, TestChannel};
 use super::endpoint::{Kit, TestEndpoint};
 use super::frame::{self, ServerMessage};
 use super::types::TypeCheck;
 use super::{heartbeats, query};
+use crate::access::renewal::RECONNECT_REASON;
 use crate::payload::payload_or_panic;
 
 /// How long [`TestSocket::close`] waits for the channels to end.
