@@ -57,6 +57,12 @@ impl<T> Ask<T> {
             answer: PhantomData,
         }
     }
+
+    /// Makes the question fail with `error`, without being sent.
+    pub(super) fn failing(mut self, error: AskError) -> Self {
+        self.unsent.payload = Err(error);
+        self
+    }
 }
 
 impl<T: DeserializeOwned + 'static> IntoFuture for Ask<T> {
