@@ -57,10 +57,6 @@ pub struct Verifier {
 }
 
 /// The claims of a valid token, and its expiry.
-///
-/// Pass it to `ConnectInfo::login`, which reads its [`Validity`] from `iat`, `exp` and `sid`. An `iat` that is more
-/// than 60 s in the future counts as missing, and so does a `sid` that is neither a string of 1 to 255 bytes nor an
-/// unsigned integer.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Verified<T> {
@@ -68,7 +64,12 @@ pub struct Verified<T> {
     pub claims: T,
     /// The time from which the verifier rejects the token: `exp` plus the [leeway](Verifier::with_leeway).
     pub expires_at: SystemTime,
-    validity: Validity,
+    /// The `iat`, `exp` and `sid` claims for `ConnectInfo::login`, which also takes the whole token. Pass this field if
+    /// you move `claims` into the socket.
+    ///
+    /// An `iat` that is more than 60 s in the future counts as missing, and so does a `sid` that is neither a string of
+    /// 1 to 255 bytes nor an unsigned integer.
+    pub validity: Validity,
 }
 
 impl<T> AsRef<Validity> for Verified<T> {

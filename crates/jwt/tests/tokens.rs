@@ -172,3 +172,27 @@ proptest! {
         prop_assert_eq!(verdict.is_ok(), changed == good);
     }
 }
+
+#[tokio::test]
+async fn a_signed_token_has_the_claims_that_a_login_needs() {
+    let secret = "a secret of at least thirty-two bytes";
+    let verifier = Verifier::from_secret(secret).unwrap();
+    let minute = Duration::from_secs(60);
+    let before = now();
+    for claims in [json!({ "sid": "abc" }), json!({ "sid": "abc", "iat": null, "exp": null })] {
+        let token = wingbeat_jwt::sign(secret, &claims, minute).unwrap();
+        let verified = verifier.verify::<Value>(&*token).await.unwrap();
+        assert!((before..=now()).contains(&verified.claims["iat"].as_u64().unwrap()), "{claims}");
+        assert_eq!(verified.validity.issued_at(), Some(verified.expires_at - minute));
+        assert_eq!(verified.validity.expires_at(), Some(verified.expires_at));
+        assert_eq!(verified.validity.session(), Some("abc"));
+    }
+
+    let own_times = json!({ "iat": before - 5, "exp": before + 600 });
+    let token = wingbeat_jwt::sign(secret, &own_times, minute).unwrap();
+    assert_eq!(verifier.verify::<Value>(&*token).await.unwrap().claims, own_times);
+
+    let error = |secret, claims| wingbeat_jwt::sign(secret, &claims, minute).unwrap_err().to_string();
+    assert_eq!(error("short", json!({})), "expected a secret of at least 32 bytes, found 5");
+    assert_eq!(error(secret, json!([7])), "expected claims that serialize to a JSON object");
+}

@@ -91,8 +91,6 @@ pub enum TokenError {
 }
 
 /// A token's data, together with its signing time and expiry time.
-///
-/// Pass it to `ConnectInfo::login`, which reads its [`Validity`]. Changing the fields doesn't change that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Dated<T> {
@@ -104,7 +102,9 @@ pub struct Dated<T> {
     ///
     /// This is `None` if the token never expires, or if the time is too far in the future for the system clock.
     pub expires_at: Option<SystemTime>,
-    validity: Validity,
+    /// The times and the session for `ConnectInfo::login`, which also takes the whole token. Pass this field if you
+    /// move `data` into the socket.
+    pub validity: Validity,
 }
 
 impl<T> AsRef<Validity> for Dated<T> {
