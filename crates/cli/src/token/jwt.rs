@@ -1,7 +1,7 @@
 //! `wingbeat token jwt`: signs a token as a backend of the standalone server would.
 
 use std::process::ExitCode;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use clap::Args;
 use serde_json::Value;
@@ -40,7 +40,7 @@ impl Jwt {
         let user = self.user_claim;
         // A claim such as `user.id` is in a nested object. Only its outer key, `user`, is checked.
         let has_user = |key: &String| *key == user || user.starts_with(&format!("{key}."));
-        let mut claims = match parse(&text)? {
+        let claims = match parse(&text)? {
             Value::Object(claims) if claims.keys().any(has_user) => claims,
             other => {
                 return Err(
@@ -48,10 +48,7 @@ impl Jwt {
                 );
             }
         };
-        let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
-        claims.entry("iat").or_insert(now.as_secs().into());
-        claims.entry("exp").or_insert((now + self.max_age).as_secs().into());
-        output::print(wingbeat::supabase::sign(secret, &claims)?)?;
+        output::print(wingbeat::jwt::sign(secret, &claims, self.max_age)?)?;
         Ok(ExitCode::SUCCESS)
     }
 
