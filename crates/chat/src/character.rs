@@ -7,7 +7,6 @@ use wingbeat::prelude::*;
 use wingbeat::token::{Dated, MaxAge, SignError, TokenError, Tokens, VerifyOptions};
 
 use crate::channel::ChatChannel;
-use crate::session;
 
 /// The maximum rate of all pushes of one user to one topic. No person needs more, and a flood of pushes would reach
 /// every member of the topic.
@@ -79,7 +78,7 @@ impl Character {
         tokens.verify(SALT, token)
     }
 
-    /// As [`verify`](Self::verify), but also accepts an expired token, whose connections may still be open.
+    /// As [`verify`](Self::verify), but also accepts an expired token.
     pub(crate) fn identify(tokens: &Tokens, token: &str) -> Result<Dated<Self>, TokenError> {
         tokens.verify_dated(SALT, token, VerifyOptions::DEFAULT.with_max_age(MaxAge::Infinite))
     }
@@ -108,6 +107,7 @@ pub(crate) fn is_blank(letter: char) -> bool {
 }
 
 /// The socket of a logged-in user, or of an anonymous client without a token.
+#[derive(PartialEq)]
 pub(crate) struct CharacterSocket {
     pub(crate) character: Option<Arc<Character>>,
 }
@@ -124,11 +124,9 @@ impl Socket for CharacterSocket {
     }
 
     async fn connect(params: &Params, cx: &ConnectInfo<()>) -> Result<Self, Refusal> {
-        let character = match params.get("token") {
-            Some(token) => Some(Arc::new(session::check(cx.endpoint(), token).await?)),
-            None => None,
-        };
-        Ok(Self { character })
+        let Some(token) = params.get("token") else { return Ok(Self { character: None }) };
+        let token = cx.tokens().verify_dated(SALT, token, VerifyOptions::DEFAULT)?;
+        cx.login(&token.validity, Self { character: Some(Arc::new(token.data)) })
     }
 
     fn id(&self) -> Option<String> {

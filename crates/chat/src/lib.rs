@@ -29,7 +29,7 @@ const LINGER: Duration = Duration::from_secs(5);
 /// The history of each topic, for clients that return: messages of one day, and at most as many as the page shows.
 const HISTORY: History = History::new().with_max_messages(500).with_max_age(Duration::from_secs(24 * 60 * 60));
 
-/// How long a logout is remembered: the lifetime of a token.
+/// How long a logout is remembered at least: the lifetime of a token.
 const REVOKE_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Returns the endpoint of the chat: its socket at `/socket`, with presence and a history for each topic.
@@ -40,4 +40,6 @@ pub fn endpoint(config: Config) -> Endpoint {
         .with_presence("chat:*", PresenceOptions::new().with_linger(LINGER))
         .with_history("chat:*", HISTORY)
         .with_revocations(REVOKE_FOR)
+        // Without a broker, a restart forgets all logouts. A state file would keep them, but it needs SQLite.
+        .with_revocations_in_memory()
 }

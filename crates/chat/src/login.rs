@@ -73,7 +73,7 @@ async fn check_session(
     };
     match session::check(&endpoint, &token).await {
         Ok(character) => Json(serde_json::json!({ "character": character })).into_response(),
-        Err(SessionError::LoggedOut(_)) => refuse(StatusCode::GONE, "the user has logged out".into()),
+        Err(SessionError::LoggedOut) => refuse(StatusCode::GONE, "the user has logged out".into()),
         Err(SessionError::Other(error)) if error.status().is_server_error() => {
             refuse(error.status(), error.to_string())
         }

@@ -10,25 +10,18 @@ use crate::character::Character;
 /// Why a token gives no access.
 #[derive(Debug)]
 pub(crate) enum SessionError {
-    LoggedOut(Refusal),
+    LoggedOut,
     /// The token is invalid or has expired, or this node has not yet read the revocations.
     Other(Refusal),
 }
 
-impl From<SessionError> for Refusal {
-    fn from(error: SessionError) -> Self {
-        let (SessionError::LoggedOut(refusal) | SessionError::Other(refusal)) = error;
-        refusal
-    }
-}
-
-/// Returns the character of a valid token whose session has not ended.
+/// Returns the character of a valid token whose session has not ended. The page asks this before it connects.
 pub(crate) async fn check(endpoint: &EndpointHandle, token: &str) -> Result<Character, SessionError> {
     // Report a logout even if the token has expired, because the page renews an expired token automatically.
     let login = Character::identify(endpoint.tokens(), token).map_err(|error| SessionError::Other(error.into()))?;
     match endpoint.check_revocation(&login.data.socket_id(), Some(login.signed_at)).await {
         Ok(()) => Character::verify(endpoint.tokens(), token).map_err(|error| SessionError::Other(error.into())),
-        Err(refusal) if refusal.is_revoked() => Err(SessionError::LoggedOut(refusal)),
+        Err(refusal) if refusal.is_revoked() => Err(SessionError::LoggedOut),
         Err(refusal) => Err(SessionError::Other(refusal)),
     }
 }
@@ -69,8 +62,8 @@ mod tests {
         here.broadcast("chat:later", "later", json!({})).unwrap();
         later.recv().await.unwrap();
         for node in [&here, &there] {
-            assert!(matches!(check(node, &token).await, Err(SessionError::LoggedOut(_))));
-            assert!(matches!(check(node, &expired).await, Err(SessionError::LoggedOut(_))));
+            assert!(matches!(check(node, &token).await, Err(SessionError::LoggedOut)));
+            assert!(matches!(check(node, &expired).await, Err(SessionError::LoggedOut)));
             assert_eq!(check(node, &namesakes_token).await.unwrap(), namesake);
         }
         assert!(here.revoke("").await.is_err());
