@@ -9,6 +9,7 @@ use axum::http::StatusCode;
 use axum::routing::{get, post};
 use serde::Deserialize;
 use wingbeat::prelude::*;
+use wingbeat::token::VerifyOptions;
 
 /// The state that all connections share.
 struct App {
@@ -16,6 +17,7 @@ struct App {
 }
 
 /// One client: a character, or a guest.
+#[derive(PartialEq)]
 struct CharacterSocket {
     character_id: Option<u64>,
 }
@@ -28,11 +30,11 @@ impl Socket for CharacterSocket {
     }
 
     async fn connect(params: &Params, cx: &ConnectInfo<App>) -> Result<Self, Refusal> {
-        let character_id = match params.get("token") {
-            Some(token) => Some(cx.tokens().verify("character socket", token)?),
-            None => None, // a guest
+        let Some(token) = params.get("token") else {
+            return Ok(Self { character_id: None }); // a guest
         };
-        Ok(Self { character_id })
+        let token = cx.tokens().verify_dated("character socket", token, VerifyOptions::DEFAULT)?;
+        cx.login(&token.validity, Self { character_id: Some(token.data) })
     }
 
     fn id(&self) -> Option<String> {

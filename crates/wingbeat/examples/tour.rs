@@ -9,11 +9,13 @@ use serde::Deserialize;
 use wingbeat::channels_client::{self, ClientSocketOptions};
 use wingbeat::client::{self, OwnedMessage};
 use wingbeat::prelude::*;
+use wingbeat::token::VerifyOptions;
 use wingbeat::transport::{self, Handler, Message, SocketOptions};
 
 type BoxError = Box<dyn std::error::Error>;
 
 /// The socket: one connection of a user. Without a valid token, the server refuses the connection.
+#[derive(PartialEq)]
 struct UserSocket {
     name: String,
 }
@@ -26,8 +28,12 @@ impl Socket for UserSocket {
     }
 
     async fn connect(params: &Params, cx: &ConnectInfo<()>) -> Result<Self, Refusal> {
-        let name = cx.tokens().verify("user", params.get("token"))?;
-        Ok(Self { name })
+        let token = cx.tokens().verify_dated("user", params.get("token"), VerifyOptions::DEFAULT)?;
+        cx.login(&token.validity, Self { name: token.data })
+    }
+
+    fn id(&self) -> Option<String> {
+        Some(format!("users:{}", self.name))
     }
 }
 

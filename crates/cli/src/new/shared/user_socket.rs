@@ -1,6 +1,6 @@
 //! The user socket, which authenticates users with a signed token.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use wingbeat::RecentIds;
@@ -15,15 +15,15 @@ const SALT: &str = "user socket";
 /// Tokens are valid for two weeks, after which the user has to log in again.
 const MAX_AGE: Duration = Duration::from_secs(14 * 24 * 60 * 60);
 
-#[derive(Clone, Debug, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 pub struct User {
     pub name: String,
 }
 
-/// A single user connection.
+/// A single user connection. The server compares it with the socket of a renewed token.
+#[derive(PartialEq)]
 pub struct UserSocket {
     pub user: User,
-    expires_at: Option<SystemTime>,
 }
 
 impl Socket for UserSocket {
@@ -36,19 +36,12 @@ impl Socket for UserSocket {
 {{typescript}}            .with_types(ChatChannel::types());
     }
 
-    /// Rejects clients without a valid token.
+    /// Rejects clients without a valid token, and closes the connection when the token expires. The page then
+    /// reconnects, is rejected, and shows the login form.
     async fn connect(params: &Params, cx: &ConnectInfo<RecentIds>) -> Result<Self, Refusal> {
         let tokens = cx.tokens();
         let token = tokens.verify_dated(SALT, params.get("token"), VerifyOptions::DEFAULT)?;
-        Ok(Self {
-            user: token.data,
-            expires_at: token.expires_at,
-        })
-    }
-
-    /// Closes the connection when its token expires. The page then reconnects, is rejected, and shows the login form.
-    fn expires_at(&self) -> Option<SystemTime> {
-        self.expires_at
+        cx.login(&token.validity, Self { user: token.data })
     }
 
     /// Identifies a user's connections: `EndpointHandle::disconnect("users:ada")` closes all of them.
