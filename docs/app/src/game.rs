@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use wingbeat::prelude::*;
 use wingbeat::rooms::{self, Member, Membership, Room, RoomContext, RoomError, RoomOptions, WithRoom};
+use wingbeat::token::VerifyOptions;
 
 /// A room with scores and bans.
 #[derive(Debug, Default)]
@@ -103,7 +104,7 @@ impl Channel for GameChannel {
 }
 
 /// A player who connects with a token.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub struct PlayerSocket {
     /// A unique username.
     pub name: String,
@@ -117,7 +118,12 @@ impl Socket for PlayerSocket {
     }
 
     async fn connect(params: &Params, cx: &ConnectInfo<()>) -> Result<Self, Refusal> {
-        Ok(Self { name: cx.tokens().verify("user socket", params.get("token"))? })
+        let token = cx.tokens().verify_dated("user socket", params.get("token"), VerifyOptions::DEFAULT)?;
+        cx.login(&token.validity, Self { name: token.data })
+    }
+
+    fn id(&self) -> Option<String> {
+        Some(format!("users:{}", self.name))
     }
 }
 

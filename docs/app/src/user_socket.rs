@@ -1,10 +1,12 @@
 //! The socket of the application.
 
 use wingbeat::prelude::*;
+use wingbeat::token::VerifyOptions;
 
 use crate::ChatChannel;
 
 /// A user who connects with a token.
+#[derive(PartialEq)]
 pub struct UserSocket {
     /// The user that the token names.
     pub user_id: u64,
@@ -18,8 +20,8 @@ impl Socket for UserSocket {
     }
 
     async fn connect(params: &Params, cx: &ConnectInfo<()>) -> Result<Self, Refusal> {
-        let token = params.get("token").ok_or(Refusal::reason("token required"))?;
-        Ok(Self { user_id: cx.tokens().verify("user socket", token)? })
+        let token = cx.tokens().verify_dated("user socket", params.get("token"), VerifyOptions::DEFAULT)?;
+        cx.login(&token.validity, Self { user_id: token.data })
     }
 
     fn id(&self) -> Option<String> {
