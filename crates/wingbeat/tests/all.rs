@@ -5,6 +5,7 @@ mod example_axum;
 mod examples;
 mod gateway;
 mod gossip;
+mod login;
 #[cfg(unix)]
 mod process;
 mod shared_types;
