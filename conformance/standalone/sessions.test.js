@@ -155,7 +155,8 @@ describe("the logout of one session", { concurrency: 4 }, () => {
     ]) {
       assert.equal((await call(node, "revoke", body)).status, 400, JSON.stringify(body));
     }
-    for (const sid of invalid) await assert.rejects(User.connect(node, tokenOf(sid)), /403/, `${sid}`);
+    // A token may use the claim for something else, and then has no session.
+    await User.connect(node, tokenOf(undefined, { sid: ["store-1"] }));
     await tell(node);
     assert.equal(await outcomeOf(user), "note");
     await logOut(node, "x".repeat(255));

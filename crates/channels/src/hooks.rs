@@ -72,7 +72,7 @@ pub fn ask_for_credentials<C: Channel>(cx: &mut Context<C>) {
 
 /// Gives a socket the session of its token, for a `connect` that checks revocations by itself.
 pub fn note_session<A>(cx: &ConnectInfo<A>, session: Option<&str>) {
-    cx.login.lock().session = session.map(Into::into);
+    cx.login.lock().session = SessionId::of(session);
 }
 
 /// Whether a topic looks like a pattern.
@@ -204,7 +204,7 @@ pub async fn check_token(
     issued_at: Option<SystemTime>,
     session: Option<&str>,
 ) -> Result<(), Refusal> {
-    endpoint.check_token(user, issued_at, session).await
+    endpoint.check_token(user, issued_at, SessionId::of(session)).await
 }
 
 #[must_use]

@@ -7,7 +7,7 @@ use axum::http::{HeaderValue, Response};
 use parking_lot::Mutex;
 use tracing::Level;
 use wingbeat::LongPollOptions;
-use wingbeat::channels::hooks::{memory, standalone_mount_options};
+use wingbeat::channels::hooks::{memory, note_session, standalone_mount_options};
 use wingbeat::client::Bytes;
 use wingbeat::phoenix::events;
 use wingbeat::prelude::*;
@@ -57,10 +57,11 @@ impl Socket for Client {
 
     async fn connect(params: &Params, cx: &ConnectInfo<AccessRules>) -> Result<Self, Refusal> {
         let token = cx.auth_token().into_iter().chain(params.get("token")).find(|token| !token.is_empty());
-        let claims = match token {
+        let mut claims = match token {
             None if !cx.state().public.is_empty() => None,
             token => Some(cx.state().verify(token, cx.endpoint()).await?),
         };
+        note_session(cx, claims.as_mut().and_then(|claims| claims.session.take()).as_deref());
         Ok(Self { claims: claims.into(), _charge: memory(cx.endpoint()).charge(token.map_or(0, str::len)) })
     }
 

@@ -11,6 +11,7 @@ use std::time::SystemTime;
 
 use wingbeat_base::wall_time;
 
+use super::SessionId;
 use crate::token::{TokenError, Validity};
 
 /// What `connect` has told the server about a client's credentials. It is dropped when the connection opens.
@@ -18,7 +19,7 @@ use crate::token::{TokenError, Validity};
 pub(crate) struct Login {
     /// `None` if `connect` has not called `ConnectInfo::login`, and so checks revocations by itself.
     pub(crate) token: Option<LoginToken>,
-    pub(crate) session: Option<Box<str>>,
+    pub(crate) session: SessionId,
 }
 
 pub(crate) struct LoginToken {
@@ -36,7 +37,7 @@ impl Login {
             expires_at: validity.expires_at(),
             compare: |old, new| Some(old.downcast_ref::<S>()? == new.downcast_ref::<S>()?),
         };
-        Self { token: Some(token), session: validity.session().map(Into::into) }
+        Self { token: Some(token), session: SessionId::of(validity.session()) }
     }
 
     /// The earlier of the token's expiry and `of_socket`. If that time has passed, the client is refused. Accepting the

@@ -1,4 +1,4 @@
-//! Answers one question: may this user still act? This folder keeps the facts, and does no IO.
+//! Answers one question: may this user still act? This folder keeps the facts and the rules.
 //!
 //! ```text
 //! HTTP API ──────────┐              ┌─ Revocations: which tokens are invalid? ◄── logins, renewals and joins
@@ -10,13 +10,12 @@
 //! A [*revocation*](revocations) makes tokens invalid, and is stored. A [*removal*](removal) ends connections or
 //! channels that are open now, and is remembered for a minute. Both name a user and a [`Scope`].
 //!
-//! **A login.** The application's `connect` verifies a token, and passes it to `ConnectInfo::login`
-//! (`socket/login.rs`). `handle/revocations.rs` waits until the node knows the stored revocations, and asks
-//! [`Revocations::accept`]. When the socket opens, [`Removals::check_login`] finds a logout that has come meanwhile.
-//! From then on, `lost_right` in `multiplexer/access.rs` asks [`Removals::find`] before each message.
+//! **A login** is described step by step in [`login`]. `handle/revocations.rs` waits until the node knows the stored
+//! revocations, and asks [`Revocations::accept`]. Once the socket is open, `lost_right` in `multiplexer/access.rs` asks
+//! [`Removals::find`] before each message.
 //!
-//! **A renewal** is another login on an open connection: `socket/renewal.rs` calls `connect` again, and
-//! `multiplexer/expiry.rs` applies the result. The connection then belongs to the [session](SessionId) of the new token.
+//! **A renewal** is another login on an open connection; see [`renewal`]. The connection then belongs to the
+//! [session](SessionId) of the new token.
 //!
 //! **A logout.** `api/revoking.rs` asks [`Revocations::reserve`] for space, stores the revocation, and sends a removal
 //! to all nodes. Each node passes that to [`Removals::note_removal`], and then tells its workers. A node that misses

@@ -16,6 +16,7 @@ use serde_json::json;
 use wingbeat_base::{ExpiryTime, LogThrottle};
 use wingbeat_phoenix::PayloadRef;
 
+use super::{LoginTime, SessionId};
 use crate::refusal::Refusal;
 
 /// The largest payload of a `reauth`, in bytes.
@@ -36,6 +37,8 @@ thread_local! {
 pub(crate) struct Renewed {
     pub(crate) expires_at: Option<SystemTime>,
     pub(crate) effect: RenewalEffect,
+    pub(crate) session: SessionId,
+    pub(crate) login_time: LoginTime,
 }
 
 /// What a renewal does to its connection.

@@ -17,7 +17,7 @@ pub(crate) enum Scope {
 
 /// Identifies one login of a user. It is a hash of the token's session, so it has a fixed size, and no broker sees the
 /// session itself. Nodes of different releases must agree on the hash.
-#[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, Hash, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SessionId(u64);
 
 /// The session of a connection's newest token.
@@ -34,7 +34,7 @@ impl Scope {
 }
 
 impl SessionId {
-    /// All tokens of a user that name no session count as this one.
+    /// All tokens of a user that name no session count as this one. It is the default.
     pub(crate) const NONE: Self = Self(0);
 
     /// Stands for a session that the caller does not know. No logout names it.
@@ -57,8 +57,8 @@ impl SessionId {
 }
 
 impl CurrentSession {
-    pub(crate) fn new(session: Option<&str>) -> Self {
-        Self(SessionId::of(session).0.into())
+    pub(crate) fn new(session: SessionId) -> Self {
+        Self(session.0.into())
     }
 
     #[inline]

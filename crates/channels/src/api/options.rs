@@ -84,7 +84,7 @@ impl ApiOptions {
     /// Enables the `/revoke` route, which logs a user out of one session or everywhere, and permanently revokes their
     /// tokens. The route is disabled by default.
     ///
-    /// To reject the revoked tokens, your `connect` callback must call `ConnectInfo::login` or
+    /// To reject the revoked tokens, your `connect` callback must call [`login`](crate::ConnectInfo::login) or
     /// [`check_revocation`](crate::EndpointHandle::check_revocation).
     ///
     /// The server keeps each revocation until its space is needed, and for at least `lasting`. When it evicts one, all

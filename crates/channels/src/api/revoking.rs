@@ -51,7 +51,7 @@ impl EndpointHandle {
     ///
     /// This method does the same as the HTTP API's `/revoke` route. For an ordinary logout, use
     /// [`revoke_session`](Self::revoke_session). To reject the revoked tokens, your `connect` callback must call
-    /// `ConnectInfo::login` or [`check_revocation`](Self::check_revocation).
+    /// [`login`](crate::ConnectInfo::login) or [`check_revocation`](Self::check_revocation).
     ///
     /// The method waits until the broker or the state file has stored the revocation. It then waits up to one more
     /// second, so that any token you sign afterward is valid.

@@ -19,7 +19,7 @@ const READY_WITHIN: Duration = Duration::from_secs(3);
 impl EndpointHandle {
     /// Checks that a token for the user `id` hasn't been [revoked](crate::ApiOptions::with_revocations).
     ///
-    /// `ConnectInfo::login` does this for you, and also checks the token's session. For other credentials, call this
+    /// [`ConnectInfo::login`](crate::ConnectInfo::login) does this for you, and also checks the token's session. For other credentials, call this
     /// method in [`Socket::connect`](crate::Socket::connect), with the [ID](crate::Socket::id) that the socket will have
     /// and the time the credentials were issued. An `issued_at` of `None` counts as older than every revocation, so for
     /// a cookie session, pass the time of the login.
@@ -37,14 +37,14 @@ impl EndpointHandle {
     /// - [`unavailable`](Refusal::unavailable), if the endpoint hasn't started or the node hasn't read the shared log
     ///   within 3 seconds.
     pub async fn check_revocation(&self, id: &str, issued_at: Option<SystemTime>) -> Result<(), Refusal> {
-        self.check_token(id, issued_at, None).await
+        self.check_token(id, issued_at, SessionId::NONE).await
     }
 
     pub(crate) async fn check_token(
         &self,
         id: &str,
         issued_at: Option<SystemTime>,
-        session: Option<&str>,
+        session: SessionId,
     ) -> Result<(), Refusal> {
         let unavailable =
             || Refusal::unavailable("not ready").with_retry_after(Duration::from_secs(1)).with_socket_id(id);
@@ -68,7 +68,7 @@ impl EndpointHandle {
             Box::pin(timeout(READY_WITHIN, driver.ready())).await.map_err(not_ready)?;
         }
 
-        let token = TokenFacts { user: id, issued_at, session: SessionId::of(session) };
+        let token = TokenFacts { user: id, issued_at, session };
         let now = now().wall;
         let verdict =
             access.revocations().map_or(TokenVerdict::Valid, |mut revocations| revocations.accept(&token, now));

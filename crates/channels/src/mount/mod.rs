@@ -185,15 +185,25 @@ impl MountState {
         let _stopwatch = self.telemetry.recorder.stopwatch(|| Some(&self.connect_durations));
         let connecting = ConnectWatch::begin(&self.telemetry, type_name::<S>(), self.options.log);
         let connected = pin!(Some(connecting.within(async {
-            let LoggedIn { socket, id, expires_at, .. } = log_in::<S>(params, info).await?;
+            let LoggedIn { socket, id, expires_at, login } = log_in::<S>(params, info).await?;
             let expiry = expires_at.map(|at| Box::new((at, KeptRequest::of(info))));
             let counted = self.count_connection(id.as_deref()).map_err(|refusal| name_user(refusal, id.as_deref()))?;
             let mounted = self.clone();
             let peer = PeerIp::new(info.peer_addr);
             let login_time = info.login_time;
             let catches_up = info.extensions().get::<CatchesUp>().is_some();
-            let accepted =
-                AcceptedClient { mounted, id, peer, serializer, transport, catches_up, counted, expiry, login_time };
+            let accepted = AcceptedClient {
+                mounted,
+                id,
+                peer,
+                serializer,
+                transport,
+                catches_up,
+                counted,
+                expiry,
+                login_time,
+                session: login.session,
+            };
             Ok(Multiplexer::new(accepted, socket))
         })));
         let connected: Option<Result<_, Refusal>> = catch(connected).await;

@@ -43,14 +43,12 @@ impl OpenSocket<'_> {
     }
 
     /// Makes the connection belong to the session of the token that it has renewed with at `login_time`.
-    #[allow(dead_code)]
     pub(super) fn change_session(
         &mut self,
-        session: Option<&str>,
+        session: SessionId,
         login_time: LoginTime,
         cx: &mut transport::Context<'_>,
     ) {
-        let session = SessionId::of(session);
         if session != self.client.session.get() {
             self.client.session.set(session);
             self.check_login(login_time, cx);

@@ -199,7 +199,7 @@ impl OpenSocket<'_> {
                 expiry.alarm = ExpiryAlarm::set(due, SocketAlarm, cx);
                 return;
             }
-            Ok(Renewed { expires_at, effect }) => {
+            Ok(Renewed { expires_at, effect, session, login_time }) => {
                 let deadline = deadline_of(expires_at);
                 if effect == RenewalEffect::Unchanged {
                     self.client.mounted.reconnects.note_unchanged(expiry.deadline, deadline);
@@ -210,6 +210,10 @@ impl OpenSocket<'_> {
                 let mut response = expiry.remaining();
                 if self.client.mounted.options.renews_channels {
                     response["renews_channels"] = true.into();
+                }
+                self.change_session(session, login_time, cx);
+                if self.has_ended {
+                    return;
                 }
                 if effect == RenewalEffect::Applied {
                     self.notify_channels_of_renewal(cx);

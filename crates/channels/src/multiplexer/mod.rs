@@ -66,7 +66,7 @@ use mailbox::Notification;
 use open_socket::{OpenSocket, SocketState};
 use wingbeat_transport::{self as transport, Cause, Closed, Handler};
 
-use crate::access::LoginTime;
+use crate::access::{LoginTime, SessionId};
 use crate::callback::discard;
 use crate::channel::ChannelCommand;
 use crate::delivery::{SOCKET, SocketCommand};
@@ -87,6 +87,7 @@ pub(crate) struct AcceptedClient {
     pub(crate) counted: Option<CountedConnection>,
     pub(crate) expiry: Option<Box<(SystemTime, KeptRequest)>>,
     pub(crate) login_time: LoginTime,
+    pub(crate) session: SessionId,
 }
 
 /// One client's connection.

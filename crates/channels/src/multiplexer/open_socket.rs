@@ -107,7 +107,8 @@ const _: () = assert!(size_of::<SocketState>() <= 56);
 
 impl SocketState {
     pub(super) fn new(accepted: AcceptedClient, cx: &mut transport::Context<'_>) -> (Client, Self) {
-        let AcceptedClient { mounted, id, peer, serializer, transport, catches_up, counted, expiry, .. } = accepted;
+        let AcceptedClient { mounted, id, peer, serializer, transport, catches_up, counted, expiry, session, .. } =
+            accepted;
         let connection = cx.handle();
         let member_index = id.as_deref().map(|id| {
             let id_of_socket = MemberId { connection: connection.id(), instance: SOCKET };
@@ -131,7 +132,7 @@ impl SocketState {
             transport,
             catches_up,
             logged_out: false.into(),
-            session: CurrentSession::new(None),
+            session: CurrentSession::new(session),
             checked: mounted.access.removals.up_to_now(),
             heartbeat_ms: 0.into(),
             connected_at: unix_seconds(SystemTime::now()),

@@ -47,7 +47,8 @@ impl<A> ConnectInfo<A> {
     /// the server does the following:
     ///
     /// - It rejects the client if the token was [revoked](EndpointHandle::check_revocation) for the socket's
-    ///   [ID](Socket::id) or for the token's session. A server without revocations skips this check.
+    ///   [ID](Socket::id) or for the token's session. It also rejects a JWT without `iat`. A server without
+    ///   revocations skips both checks.
     /// - It closes the connection when the token [expires](Socket::expires_at).
     /// - It asks the client for a new token before then. If the new socket equals the old one, the channels continue
     ///   untouched. Otherwise, the client [reconnects](Socket::reauth). So leave out any field that differs from token
@@ -85,7 +86,13 @@ async fn check(
     if let Some(token) = &login.token
         && let Some(id) = id
     {
-        endpoint.check_revocation(id, token.issued_at).await?;
+        // Such a token would work until its user's first logout, and never afterward.
+        if token.issued_at.is_none() && endpoint.pubsub().access().has_revocations() {
+            return Err(
+                Refusal::reason("the token has no time of issue (iat), so it cannot be revoked").with_socket_id(id)
+            );
+        }
+        endpoint.check_token(id, token.issued_at, login.session).await?;
     }
     Ok(expires_at)
 }

@@ -104,7 +104,7 @@ impl<S: Socket> Renewal<S> {
             check_same_user(client.id.as_deref(), id.as_deref())?;
             let is_equal = login.are_equal(&client.socket, &socket);
             let effect = decide(is_equal, || client.socket.reauth(socket), &client.mounted.reconnects)?;
-            Ok::<_, Refusal>(Renewed { expires_at, effect })
+            Ok::<_, Refusal>(Renewed { expires_at, effect, session: login.session, login_time: self.info.login_time })
         }));
         match timeout(TIME_LIMIT, catch(checked)).instrument(client.span()).await {
             Ok(Some(Ok(renewed))) => Ok(renewed),
