@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { WebSocket } from "ws";
 
 import { answer, join } from "../kit/channel.js";
@@ -9,7 +10,7 @@ import { client, NAMES } from "../kit/clients.js";
 import { startReferenceApp } from "../kit/program.js";
 import { limit } from "../kit/wait.js";
 
-/** A token of `/expiring_socket` is the time of its expiry. */
+/** A token of `/expiring_socket` is the time of its expiry, optionally with a dash and a number for its rights. */
 const LIFETIME_MS = 3000;
 const HOUR_MS = 3_600_000;
 
@@ -46,6 +47,21 @@ describe("a socket that expires", { concurrency: true }, () => {
           await new Promise((resolve) => socket.onClose(resolve));
           assert.equal((await answer(room.push("echo", {}))).status, "ok");
           assert.deepEqual(seen, { opens: 1, events: ["phx_expiring", "phx_reply", "phx_expiring", "phx_reply"] });
+        });
+        test(`${name} over ${over} reconnects for other rights, and loses no push`, limit, async (t) => {
+          let rights = 1;
+          const { socket, seen, room } = await enter(t, Socket, transport, () => `${Date.now() + HOUR_MS}-${rights}`);
+          room.answer("question", () => sleep(200, "yes"));
+          const running = answer(room.push("ask", {}));
+          const unsent = new Promise((resolve) => socket.onClose(() => resolve(answer(room.push("echo", { n: 1 })))));
+          rights = 2;
+          socket.reauth();
+          await socket.renewed();
+          assert.deepEqual(await answer(room.push("echo", { n: 2 })), { status: "ok", response: { n: 2 } });
+          assert.deepEqual(await running, { status: "ok", response: { answer: "yes" } });
+          assert.deepEqual(await unsent, { status: "ok", response: { n: 1 } });
+          assert.equal((await answer(socket.channel("room:whoami").join())).response.user_id, 2);
+          assert.equal(seen.opens, 2);
         });
         continue;
       }

@@ -1,8 +1,8 @@
 //! The sockets of the app, each with its own rule for who may connect.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
-use wingbeat_channels::token::VerifyOptions;
+use wingbeat_channels::token::{Validity, VerifyOptions};
 use wingbeat_channels::{ConnectInfo, Params, Refusal, Routes, Socket};
 use wingbeat_rooms::RoomChannel;
 
@@ -140,8 +140,10 @@ impl AppSocket for BearerSocket {
     }
 }
 
-/// Accepts a client until the time that it sends as its token, in milliseconds since 1970.
-pub(super) struct ExpiringSocket(SystemTime);
+/// Accepts a client until the time that it sends as its token, in milliseconds since 1970. The token may end
+/// with a dash and a number, which stands for the client's rights. Channels see that number as the user's id.
+#[derive(PartialEq)]
+pub(super) struct ExpiringSocket(Option<u64>);
 
 impl Socket for ExpiringSocket {
     type State = ();
@@ -154,20 +156,22 @@ impl Socket for ExpiringSocket {
 
     async fn connect(params: &Params, cx: &ConnectInfo<()>) -> Result<Self, Refusal> {
         let token = params.get("token").or(cx.auth_token()).or_else(|| cx.authorization()?.strip_prefix("Bearer "));
-        let at = token.and_then(|token| UNIX_EPOCH.checked_add(Duration::from_millis(token.parse().ok()?)));
-        at.map(Self).ok_or_else(Refusal::plain)
+        let mut numbers = token.unwrap_or_default().split('-').map_while(|number| number.parse().ok());
+        let expires_at = numbers.next().and_then(|millis| UNIX_EPOCH.checked_add(Duration::from_millis(millis)));
+        let validity = Validity::new(None, Some(expires_at.ok_or_else(Refusal::plain)?), None);
+        cx.login(&validity, Self(numbers.next()))
     }
 
     fn id(&self) -> Option<String> {
         Some("expiring".into())
     }
-
-    fn expires_at(&self) -> Option<SystemTime> {
-        Some(self.0)
-    }
 }
 
-impl AppSocket for ExpiringSocket {}
+impl AppSocket for ExpiringSocket {
+    fn user_id(&self) -> Option<u64> {
+        self.0
+    }
+}
 
 /// Refuses all clients. The param `why` is the reason.
 pub(super) struct RejectSocket;

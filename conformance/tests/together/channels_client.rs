@@ -269,6 +269,27 @@ async fn a_socket_that_expires_is_renewed_without_a_reconnect_in_real_time() {
 }
 
 #[tokio::test]
+async fn a_renewal_with_other_rights_reconnects_and_keeps_the_unsent_pushes() {
+    let app = App::start();
+    for (way, options) in ways() {
+        let calls = AtomicU32::new(0);
+        let token = move || {
+            let rights = if calls.fetch_add(1, Ordering::Relaxed) == 0 { 1 } else { 2 };
+            std::future::ready(Ok::<_, String>(format!("{}-{rights}", token_for(Duration::from_hours(1)))))
+        };
+        let socket = app.connect("/expiring_socket", options.with_auth_token_from(token));
+        let room = joined(&socket, "room:lobby").await;
+        let renewal = socket.reauth().await;
+        assert!(matches!(renewal, Err(PushError::Lost)), "{way}: {renewal:?}");
+        let unsent = room.push("echo", json!({ "n": 1 }));
+        socket.renewed().await.unwrap();
+        assert_eq!(unsent.parse::<Echo>().await.unwrap(), Echo { n: 1 }, "{way}");
+        let me = socket.channel("room:whoami", json!({})).join().await.unwrap();
+        assert_eq!(me.parse::<Value>().unwrap()["user_id"], 2, "{way}");
+    }
+}
+
+#[tokio::test]
 async fn connect_gets_the_authorization_field_of_the_client() {
     let app = App::start();
     for (_, options) in ways() {

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 use wingbeat_channels::hooks::memory_client;
-use wingbeat_channels::testing::{TestEndpoint, TestSocket};
+use wingbeat_channels::testing::{TestEndpoint, TestSocket, wall_time};
 use wingbeat_channels::{Config, ConnectInfo, Endpoint, MountOptions, Params, Refusal, Routes, Socket};
 
 use crate::support::clock::PRECISION;
@@ -40,7 +40,7 @@ impl Socket for User {
         if let Some(wait) = seconds("wait") {
             sleep(wait).await;
         }
-        let expires_at = seconds("for").map(|lifetime| SystemTime::now() + lifetime);
+        let expires_at = seconds("for").map(|lifetime| wall_time() + lifetime);
         let text = |name| params.get(name).map(str::to_owned);
         Ok(Self { name: text("name"), role: text("role"), expires_at })
     }
@@ -70,14 +70,13 @@ fn ada(seconds: u64) -> Value {
     json!({ "name": "ada", "for": seconds })
 }
 
-/// Checks that the server closes the connection after `seconds`. An expiry is a time of the real clock, which goes on
-/// while the server converts it. So the result may differ by the real time since `test_start`.
-async fn expect_lifetime(socket: &TestSocket, seconds: u64, test_start: std::time::Instant) {
+/// Checks that the server closes the connection after `seconds`.
+async fn expect_lifetime(socket: &TestSocket, seconds: u64) {
     let begun = Instant::now();
     assert_eq!(socket.closed().await.value(), 1001);
     let lifetime = begun.elapsed();
     let difference = lifetime.abs_diff(Duration::from_secs(seconds));
-    assert!(difference <= test_start.elapsed() + PRECISION, "expected {seconds} s, got {lifetime:?}");
+    assert!(difference <= PRECISION, "expected {seconds} s, got {lifetime:?}");
 }
 
 async fn refusal(socket: &TestSocket, params: Value) -> Value {
@@ -99,21 +98,19 @@ async fn next(socket: &TestSocket) -> Option<Value> {
 
 #[tokio::test(start_paused = true)]
 async fn a_socket_ends_at_its_expiry_unless_it_is_renewed() {
-    let test_start = std::time::Instant::now();
     let socket = connect(ada(HOUR)).await;
-    expect_lifetime(&socket, HOUR, test_start).await;
+    expect_lifetime(&socket, HOUR).await;
     assert_eq!(memory_client(&socket).closed().expect("a Close").reason(), "token_expired");
     for renewed in [2 * HOUR, 60] {
         let socket = connect(ada(HOUR)).await;
         assert!(timeout(Duration::from_secs(HOUR - 30), socket.closed()).await.is_err());
         socket.reauth(ada(renewed), None).await.expect("renewed");
-        expect_lifetime(&socket, renewed, test_start).await;
+        expect_lifetime(&socket, renewed).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn sockets_of_one_worker_expire_each_at_its_own_time() {
-    let test_start = std::time::Instant::now();
     let endpoint = start(MountOptions::new());
     let mut sockets = Vec::new();
     for seconds in [3 * HOUR, HOUR, 2 * HOUR, 2 * HOUR, 600] {
@@ -122,7 +119,7 @@ async fn sockets_of_one_worker_expire_each_at_its_own_time() {
     // This socket expires first, so its renewal cancels the timer that the worker is waiting for.
     sockets[4].reauth(ada(4 * HOUR), None).await.expect("renewed");
     for (index, after_previous) in [(1, HOUR), (2, HOUR), (3, 0), (0, HOUR), (4, HOUR)] {
-        expect_lifetime(&sockets[index], after_previous, test_start).await;
+        expect_lifetime(&sockets[index], after_previous).await;
     }
 }
 
@@ -131,18 +128,14 @@ async fn the_client_is_asked_each_time_the_rest_has_halved() {
     // A socket without an id cannot be renewed, so the server does not ask its client.
     assert_eq!(next(&connect(json!({ "for": 60 })).await).await, None);
     for (lifetime, first_notice) in [(600, 150), (60, 30)] {
-        let test_start = std::time::Instant::now();
         let socket = connect(ada(lifetime)).await;
         let mut expected = Duration::from_secs(first_notice);
-        // As in `expect_lifetime`, only the first time depends on the real clock.
-        let mut tolerance = test_start.elapsed() + PRECISION;
         while let Some(mut notice) = next(&socket).await {
             let rest = Duration::from_millis(notice[4]["expires_in_ms"].take().as_u64().expect("a number"));
             assert_eq!(notice, json!([null, null, "phoenix", "phx_expiring", { "expires_in_ms": null }]));
-            assert!(rest.abs_diff(expected) <= tolerance, "expected {expected:?}, got {rest:?}");
+            assert!(rest.abs_diff(expected) <= PRECISION, "expected {expected:?}, got {rest:?}");
             // Two notices are at least 500 ms apart.
             expected = (rest / 2).min(rest.saturating_sub(Duration::from_millis(500)));
-            tolerance = PRECISION;
         }
         assert!(expected <= PRECISION, "no notice {expected:?} before the expiry");
     }
@@ -150,7 +143,6 @@ async fn the_client_is_asked_each_time_the_rest_has_halved() {
 
 #[tokio::test(start_paused = true)]
 async fn after_a_refusal_the_old_expiry_holds() {
-    let test_start = std::time::Instant::now();
     let other_id = "reauth needs credentials with the id of this socket";
     for (first, then, reason) in [
         (ada(60), json!({ "name": "bob", "for": HOUR }), other_id),
@@ -164,7 +156,7 @@ async fn after_a_refusal_the_old_expiry_holds() {
     ] {
         let socket = connect(first).await;
         assert_eq!(refusal(&socket, then).await["reason"], reason);
-        expect_lifetime(&socket, 60, test_start).await;
+        expect_lifetime(&socket, 60).await;
     }
 }
 
@@ -200,14 +192,13 @@ async fn a_malformed_renewal_is_refused_and_not_quoted() {
 
 #[tokio::test(start_paused = true)]
 async fn a_check_may_wait_but_not_beyond_its_limit_or_the_expiry() {
-    let test_start = std::time::Instant::now();
     let socket = connect(ada(60)).await;
     socket.reauth(json!({ "name": "ada", "for": 15, "wait": 9 }), None).await.expect("renewed");
     assert_eq!(refusal(&socket, json!({ "name": "ada", "for": HOUR, "wait": 11 })).await["reason"], "reauth timeout");
     socket.send_text(r#"[null,"a","phoenix","reauth",{"auth_query":"name=ada&for=3600&wait=9"}]"#);
     socket.heartbeat().await;
     assert_eq!(refusal(&socket, ada(HOUR)).await["reason"], "busy");
-    expect_lifetime(&socket, 5, test_start).await;
+    expect_lifetime(&socket, 5).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -802,3 +802,59 @@ async fn a_node_without_a_broker_warns_once_of_a_broadcast_that_a_broker_would_r
         }
     }
 }
+
+/// Has a role, and logs in with a token that lasts for the given number of hours.
+#[derive(PartialEq)]
+struct Renewing(String);
+
+impl Socket for Renewing {
+    type State = ();
+
+    fn channels(_: &mut Routes<Self>) {}
+
+    async fn connect(params: &Params, cx: &ConnectInfo<()>) -> Result<Self, Refusal> {
+        let socket = Self(params.get("role").expect("a role").to_owned());
+        let Some(hours) = params.get("hours") else { return Ok(socket) };
+        let expires_at = wingbeat_channels::testing::wall_time() + Duration::from_hours(hours.parse().expect("hours"));
+        cx.login(&wingbeat_channels::token::Validity::new(None, Some(expires_at), None), socket)
+    }
+
+    fn id(&self) -> Option<String> {
+        Some("ada".into())
+    }
+}
+
+/// Connects with the role `old` and a token for an hour, and then renews with `params`.
+async fn renew_with(endpoint: &TestEndpoint, params: serde_json::Value) {
+    let socket = endpoint.connect::<Renewing>(json!({ "role": "old", "hours": 1 })).await.expect("let in");
+    socket.reauth(params, None).await.expect("accepted");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_socket_that_cannot_be_compared_at_a_renewal_is_logged_with_the_remedy() {
+    let (log, _listening) = Log::listen(Level::WARN);
+    let endpoint = TestEndpoint::start(Endpoint::new(Config::new()).socket::<Renewing>("/socket"));
+    for _ in 0..2 {
+        renew_with(&endpoint, json!({ "role": "old" })).await;
+    }
+    log.expect(&[
+        r#"WARN [client] clients reconnect at every renewal socket="Renewing" cause="the server cannot compare the sockets" remedy="derive PartialEq and end connect with cx.login, or implement Socket::reauth""#,
+    ]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn changed_sockets_are_logged_only_if_no_new_token_has_left_one_unchanged() {
+    let (log, _listening) = Log::listen(Level::WARN);
+    let endpoint = TestEndpoint::start(Endpoint::new(Config::new()).socket::<Renewing>("/socket"));
+    let changed = ("new", 2);
+    let unchanged = ("old", 2);
+    let same_token = ("old", 1);
+    for (role, hours) in [changed, changed, unchanged, changed, same_token, changed] {
+        renew_with(&endpoint, json!({ "role": role, "hours": hours })).await;
+    }
+    log.expect(&[]);
+    renew_with(&endpoint, json!({ "role": "new", "hours": 2 })).await;
+    log.expect(&[
+        r#"WARN [client] clients reconnect at every renewal socket="Renewing" cause="the new socket never equals the old one" remedy="remove the fields that differ between tokens, such as the expiry, or implement Socket::reauth""#,
+    ]);
+}

@@ -1,22 +1,24 @@
-//! Tests that a member keeps its place in a room when a renewal replaces its socket, and that it loses its old rights.
+//! Tests that a member keeps its place in a room through a renewal, and leaves if the renewal changes its socket.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use serde_json::json;
 use tokio::time::sleep;
 use wingbeat_channels::pubsub::Hub;
-use wingbeat_channels::testing::{TestChannel, assert_push, assert_reply, refute_push};
+use wingbeat_channels::testing::{TestChannel, assert_push, assert_reply, refute_push, wall_time};
+use wingbeat_channels::token::Validity;
 use wingbeat_channels::{
     Channel, ConnectInfo, Context, Joined, Outcome, Params, Payload, Refusal, Routes, Socket, Topic,
 };
 use wingbeat_rooms::{Access, Authorize, AuthorizedChannel, Membership, RoomChannel, RoomOptions, call, enter};
 
-use crate::ahead::{close, read_replies, responses};
+use crate::ahead::{read_replies, responses};
 use crate::app::*;
 
-/// The lifetime of an editor's token. Other tokens last much longer.
+/// The lifetime of the first token. Later tokens last much longer.
 const LIFETIME: Duration = Duration::from_secs(30);
 
+#[derive(PartialEq)]
 struct Worker {
     role: String,
 }
@@ -31,27 +33,20 @@ impl Socket for Worker {
         routes.channel::<CustomChannel>("list:custom");
     }
 
-    async fn connect(params: &Params, _: &ConnectInfo<Store>) -> Result<Self, Refusal> {
-        Ok(Self { role: params.get("role").unwrap().to_owned() })
+    async fn connect(params: &Params, cx: &ConnectInfo<Store>) -> Result<Self, Refusal> {
+        let lifetime = if params.get("is_renewal").is_some() { 1000 * LIFETIME } else { LIFETIME };
+        let token = Validity::new(None, Some(wall_time() + lifetime), None);
+        cx.login(&token, Self { role: params.get("role").unwrap().to_owned() })
     }
 
     fn id(&self) -> Option<String> {
         Some("workers:1".into())
     }
-
-    fn expires_at(&self) -> Option<SystemTime> {
-        Some(SystemTime::now() + if self.role == "editor" { LIFETIME } else { 1000 * LIFETIME })
-    }
 }
 
 impl Authorize<Job> for Worker {
     async fn authorize(&self, _: &Topic, _: Payload, _: &Store) -> Result<Access<Job>, Refusal> {
-        let access = Access::new(json!({ "name": if self.role == "renamed" { "eve" } else { "ann" } }));
-        match self.role.as_str() {
-            "fired" => Err(Refusal::reason("fired")),
-            "reader" => Ok(access.with_call_filter(|order| matches!(order, Order::Steps))),
-            _ => Ok(access),
-        }
+        Ok(Access::new(json!({ "name": "ann" })))
     }
 }
 
@@ -108,7 +103,7 @@ fn with_editor(topics: &[&str], test: impl AsyncFn(TestChannel, Store)) {
 }
 
 async fn renew(member: &TestChannel, role: &str) {
-    member.socket().reauth(json!({ "role": role }), None).await.unwrap();
+    member.socket().reauth(json!({ "role": role, "is_renewal": true }), None).await.unwrap();
 }
 
 /// The numbers in the only list of `store`.
@@ -122,7 +117,7 @@ fn calls_that_wait_for_saves_keep_their_order_and_their_replies_across_renewals(
         for n in 0..100 {
             member.push("add", json!({ "n": n }));
             if n % 10 == 9 {
-                renew(&member, "owner").await;
+                renew(&member, "editor").await;
             }
         }
         for length in 1..=100 {
@@ -137,7 +132,7 @@ fn calls_that_wait_for_saves_keep_their_order_and_their_replies_across_renewals(
 #[test]
 fn calls_still_share_their_saves_after_a_renewal() {
     with_editor(&["list:plain", "list:authorized"], async |member, store| {
-        renew(&member, "owner").await;
+        renew(&member, "editor").await;
         for n in 0..20 {
             member.push("add", json!({ "n": n }));
         }
@@ -147,34 +142,29 @@ fn calls_still_share_their_saves_after_a_renewal() {
 }
 
 #[test]
-fn a_demotion_applies_to_the_next_push_while_earlier_ones_wait_for_a_save() {
+fn a_demoted_member_reconnects_after_the_replies_to_its_calls() {
     with_editor(&["list:authorized", "list:custom"], async |member, store| {
-        for n in 0..10 {
-            member.push("add", json!({ "n": n }));
-        }
+        let pushes = Vec::from_iter((0..10).map(|n| member.push("add", json!({ "n": n }))));
         renew(&member, "reader").await;
-        let denied = member.push("add", json!({ "n": 10 }));
-        assert_reply!(member, denied, "error", { "reason": "unauthorized" }, within = 5 * SECOND);
+        assert_eq!(member.socket().closed().await.value(), 1001);
+        for push in pushes {
+            assert_reply!(member, push, "ok");
+        }
         assert_eq!(saved(&store), Vec::from_iter(0..10));
     });
 }
 
 #[test]
 fn queued_pushes_of_a_demoted_member_stop_when_its_old_token_expires() {
-    for is_closed in [false, true] {
-        with_editor(&["list:authorized", "list:custom"], async |member, store| {
-            for n in 0..50 {
-                member.push("slow", json!({ "n": n, "ms": 1000 }));
-            }
-            renew(&member, "reader").await;
-            if is_closed {
-                close(&member).await;
-            }
-            sleep(4 * LIFETIME).await;
-            let count = saved(&store).len();
-            assert!((20..=32).contains(&count), "{count} changes, is_closed {is_closed}");
-        });
-    }
+    with_editor(&["list:authorized", "list:custom"], async |member, store| {
+        for n in 0..50 {
+            member.push("slow", json!({ "n": n, "ms": 1000 }));
+        }
+        renew(&member, "reader").await;
+        member.socket().endpoint().run(sleep(4 * LIFETIME)).await;
+        let count = saved(&store).len();
+        assert!((20..=32).contains(&count), "{count} changes");
+    });
 }
 
 /// Runs a test with the channels of Ann, who renews her socket with `role`, and of Bob. The room is first on their node,
@@ -189,20 +179,17 @@ fn after_renewal(role: &str, test: impl AsyncFn(TestChannel, TestChannel)) {
             let bob = node.enter("bob").await;
             let socket = node.0.connecting::<Worker>().params(json!({ "role": "editor" })).heartbeats().await.unwrap();
             let (_, ann) = socket.join(JOB, json!({})).await.unwrap();
-            socket.reauth(json!({ "role": role }), None).await.unwrap();
+            renew(&ann, role).await;
             test(ann, bob).await;
         });
     }
 }
 
 #[test]
-fn a_member_stays_in_the_room_with_the_filter_of_its_new_socket() {
-    after_renewal("reader", async |ann, bob| {
-        let (first, end, last) =
-            (ann.push("steps", json!({})), ann.push("end", json!({})), ann.push("steps", json!({})));
-        assert_reply!(ann, first, "ok", { "members": 2 });
-        assert_reply!(ann, end, "error", { "reason": "unauthorized" });
-        assert_reply!(ann, last, "ok", { "members": 2 });
+fn a_member_whose_socket_is_unchanged_stays_in_the_room() {
+    after_renewal("editor", async |ann, bob| {
+        let steps = ann.push("steps", json!({}));
+        assert_reply!(ann, steps, "ok", { "members": 2 });
         refute_push!(bob, "left", within = 20 * SECOND);
         ann.leave();
         assert_push!(bob, "left", { "name": "ann" });
@@ -210,11 +197,9 @@ fn a_member_stays_in_the_room_with_the_filter_of_its_new_socket() {
 }
 
 #[test]
-fn a_member_that_is_rejected_or_has_another_meta_leaves() {
-    for role in ["fired", "renamed"] {
-        after_renewal(role, async |ann, bob| {
-            assert_push!(ann, "phx_error", { "reason": "token_expired" });
-            assert_push!(bob, "left", { "name": "ann" });
-        });
-    }
+fn a_member_whose_socket_has_changed_leaves() {
+    after_renewal("reader", async |ann, bob| {
+        assert_eq!(ann.socket().closed().await.value(), 1001);
+        assert_push!(bob, "left", { "name": "ann" });
+    });
 }

@@ -78,7 +78,7 @@ impl Socket for User {
     }
 
     fn expires_at(&self) -> Option<SystemTime> {
-        self.expires.then(|| SystemTime::now() + LIFETIME)
+        self.expires.then(|| wingbeat_channels::testing::wall_time() + LIFETIME)
     }
 }
 

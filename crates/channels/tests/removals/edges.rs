@@ -39,7 +39,7 @@ impl Socket for User {
     }
 
     fn expires_at(&self) -> Option<SystemTime> {
-        (self.0 == "expiring").then(|| SystemTime::now() + 20 * SECOND)
+        (self.0 == "expiring").then(|| wingbeat_channels::testing::wall_time() + 20 * SECOND)
     }
 }
 

@@ -150,7 +150,10 @@ impl Socket for User {
     }
 
     fn expires_at(&self) -> Option<SystemTime> {
-        self.0.as_ref().filter(|trial| trial.plan.way == Way::SocketExpiry).map(|_| SystemTime::now() + LIFETIME)
+        self.0
+            .as_ref()
+            .filter(|trial| trial.plan.way == Way::SocketExpiry)
+            .map(|_| wingbeat_channels::testing::wall_time() + LIFETIME)
     }
 }
 

@@ -38,12 +38,8 @@ fn expire(transport: Transport, event: &str) -> String {
     let (mut bob, mut ada) = (site.enter(Transport::WebSocket, "bob"), enter(&site, transport));
     ada.push("room:1", event);
     assert_eq!(if event == "wait" { site.noted() } else { ada.recv() }, if event == "wait" { "waits" } else { "ok" });
-    ada.send(&reauth(&format!("{}&note=renews", short_lived())));
-    assert_eq!(site.noted(), "renews");
-    // The renewal repeats `join`, unless a callback still holds the channel.
-    if event != "wait" {
-        assert_eq!(site.noted(), "duplicate join");
-    }
+    ada.send(&reauth(&short_lived()));
+    assert_eq!(ada.recv(), "ok");
     clock.advance(LIFETIME + PRECISION);
     see_ada_leave(&mut bob);
     site.handle.broadcast("room:1", "secret", json!({})).expect("the worker takes it");
@@ -53,7 +49,7 @@ fn expire(transport: Transport, event: &str) -> String {
     site.open_gate();
     let reason = site.noted();
     assert_eq!((bob.rest().len(), site.handle.presence_count("room:1").metas), (0, 1));
-    format!("{reason}; {}, {}", ada.recv(), ada.recv())
+    format!("{reason}; {}", ada.recv())
 }
 
 /// A callback blocks the worker until after the expiry, so the worker reaches the next push before the expiry's timer
@@ -63,7 +59,6 @@ fn push_behind_expiry(transport: Transport) -> String {
     let (mut bob, mut ada) = (site.enter(Transport::WebSocket, "bob"), enter(&site, transport));
     ada.send(&reauth(&short_lived()));
     assert_eq!(ada.recv(), "ok");
-    assert_eq!(site.noted(), "duplicate join");
     let pushes = [r#"["1","2","room:1","block",{}]"#, r#"["1","3","room:1","shout",{}]"#];
     match &mut ada {
         Peer::WebSocket(client) => client.send_all(&pushes),
@@ -85,11 +80,29 @@ fn renew_when_asked(transport: Transport) -> String {
     format!("{asked}; {minutes:?} min; {}", ada.ask("room:1", "phx_join"))
 }
 
+/// Ada renews with another role while a callback waits. Returns the messages that she receives.
+fn change_socket(transport: Transport) -> String {
+    let (site, _clock) = start();
+    let mut ada = enter(&site, transport);
+    ada.push("room:1", "wait");
+    assert_eq!(site.noted(), "waits");
+    ada.send(&reauth(&format!("{}&role=guest&note=renews", short_lived())));
+    assert_eq!(site.noted(), "renews");
+    site.open_gate();
+    let mut received = vec![ada.recv()];
+    while received.last().is_some_and(|event| event != "end") {
+        received.push(ada.recv());
+    }
+    received.retain(|event| event != "presence_diff");
+    received.join(", ")
+}
+
 pub(crate) fn cases() -> Vec<Case> {
     vec![
-        Case::new("a socket expires", "expired; ok, end", |over| expire(over, "ping")),
-        Case::new("a socket expires while a callback waits", "expired; ok, end", |over| expire(over, "wait")),
+        Case::new("a socket expires", "expired; end", |over| expire(over, "ping")),
+        Case::new("a socket expires while a callback waits", "expired; end", |over| expire(over, "wait")),
         Case::new("a push behind the expiry of a socket", "expired; bob hears []", push_behind_expiry),
         Case::new("a socket is renewed", "phx_expiring; Some(60) min; ok", renew_when_asked),
+        Case::new("a renewal changes the socket", "late, end", change_socket),
     ]
 }

@@ -112,7 +112,9 @@ impl App {
 }
 
 /// A socket, with its user's name and the time at which it expires.
-struct User(String, Option<SystemTime>);
+/// A name and a role.
+#[derive(PartialEq)]
+struct User(String, Option<String>);
 
 impl Socket for User {
     type State = App;
@@ -144,17 +146,17 @@ impl Socket for User {
                     cx.state().note(note);
                 }
                 let lifetime = params.get("lifetime_ms").map(|ms| Duration::from_millis(ms.parse().expect("a number")));
-                Ok(Self(name.into(), lifetime.map(|lifetime| SystemTime::now() + lifetime)))
+                let expires_at = lifetime.map(|lifetime| SystemTime::now() + lifetime);
+                cx.login(
+                    &wingbeat_channels::token::Validity::new(None, expires_at, None),
+                    Self(name.into(), params.get("role").map(str::to_owned)),
+                )
             }
         }
     }
 
     fn id(&self) -> Option<String> {
         Some(self.0.clone())
-    }
-
-    fn expires_at(&self) -> Option<SystemTime> {
-        self.1
     }
 }
 
