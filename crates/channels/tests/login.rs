@@ -278,3 +278,24 @@ async fn a_revoked_token_neither_connects_nor_renews() {
     assert_eq!(refusal.parse::<Value>().expect("JSON")["reason"], "token is revoked");
     socket.heartbeat().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_connection_belongs_to_the_session_of_its_newest_token() {
+    let endpoint = start_with_revocations();
+    let token_of = |session| sign(&endpoint, "user", SignOptions::DEFAULT.with_session(session));
+    let renewed = endpoint.connect::<User>(token_of("first")).await.expect("let in");
+    let unrenewed = endpoint.connect::<User>(token_of("first")).await.expect("let in");
+    renewed.reauth(token_of("second"), None).await.expect("renewed");
+
+    endpoint.run(endpoint.handle().revoke_session("ada", "first")).await.expect("revoked");
+    assert_eq!(unrenewed.closed().await.value(), 1001);
+    renewed.heartbeat().await;
+    let refusal = renewed.reauth(token_of("first"), None).await.expect_err("revoked");
+    assert_eq!(refusal.parse::<Value>().expect("JSON")["reason"], "token is revoked");
+
+    endpoint.run(endpoint.handle().revoke_session("ada", "second")).await.expect("revoked");
+    assert_eq!(renewed.closed().await.value(), 1001);
+    let refused = endpoint.connect::<User>(token_of("second")).await.expect_err("revoked");
+    assert!(refused.refusal.expect("a refusal").is_revoked());
+    endpoint.connect::<User>(token_of("third")).await.expect("let in");
+}

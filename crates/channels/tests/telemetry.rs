@@ -834,6 +834,7 @@ async fn renew_with(endpoint: &TestEndpoint, params: serde_json::Value) {
 async fn a_socket_that_cannot_be_compared_at_a_renewal_is_logged_with_the_remedy() {
     let (log, _listening) = Log::listen(Level::WARN);
     let endpoint = TestEndpoint::start(Endpoint::new(Config::new()).socket::<Renewing>("/socket"));
+    log.take();
     for _ in 0..2 {
         renew_with(&endpoint, json!({ "role": "old" })).await;
     }
@@ -846,6 +847,7 @@ async fn a_socket_that_cannot_be_compared_at_a_renewal_is_logged_with_the_remedy
 async fn changed_sockets_are_logged_only_if_no_new_token_has_left_one_unchanged() {
     let (log, _listening) = Log::listen(Level::WARN);
     let endpoint = TestEndpoint::start(Endpoint::new(Config::new()).socket::<Renewing>("/socket"));
+    log.take();
     let changed = ("new", 2);
     let unchanged = ("old", 2);
     let same_token = ("old", 1);
