@@ -7,6 +7,7 @@ import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { build } from "vite";
 
+import { SendQueue } from "../../js/wingbeat.js";
 import { chromiumForFile } from "../kit/chromium.js";
 import { eventually, limit } from "../kit/wait.js";
 import { block, createApplication, GUIDE } from "./recipes.js";
@@ -87,6 +88,16 @@ test("without its script, the page says so and keeps the text", limit, async () 
   await page.getByLabel("Message").fill("one");
   await page.getByRole("button").click();
   assert.equal(await page.getByLabel("Message").inputValue(), "one");
+});
+
+test("over HTTP, each attempt names its user, so that the backend can reject another user's cookie", limit, async () => {
+  const users = [];
+  const fetch = async (_url, { headers }) => new Response("", { status: users.push(headers["X-User"]) === 1 ? 503 : 401 });
+  const create = new Function("SendQueue", "fetch", "userId", "onChange", `${block("send-queue.md", "X-User")} return queue;`);
+  const queue = create(SendQueue, fetch, "ann");
+  queue.add({ text: "one" });
+  await eventually("the message is rejected", () => queue.unsent[0].status === "rejected");
+  assert.deepEqual(users, ["ann", "ann"]);
 });
 
 test("the hook works in StrictMode, and keeps each user's messages apart", limit, async (t) => {

@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { beforeEach, mock, test } from "node:test";
 import { setImmediate as settled } from "node:timers/promises";
 import { SendQueue } from "../wingbeat.js";
-import { connected, FakeTransport, joined, latest } from "./fake.js";
+import { connected, FakeTransport, fakePage, joined, latest } from "./fake.js";
 
 const REFUSALS = JSON.parse(readFileSync(new URL("refusals.json", import.meta.url), "utf8"));
 const stored = new Map();
@@ -244,7 +244,7 @@ test("a request that fails, hangs or never ends its body is retried", async () =
   assert.deepEqual(statuses(failed.queue), ["one retrying"]);
   for (const respond of [() => new Promise(() => {}), () => new Response(new ReadableStream())]) {
     const { signals } = await overHttp(respond);
-    assert.ok(signals.length > 4);
+    assert.equal(signals.length, 4, "the attempts take 10, 20 and 40 seconds");
     assert.ok(signals.slice(0, -1).every(({ aborted }) => aborted));
   }
 });
@@ -258,4 +258,95 @@ test("a function that throws or returns nothing rejects the message and reports 
     assert.deepEqual(statuses(queue), ["one rejected"]);
   }
   assert.equal(reports.mock.callCount(), 2);
+});
+
+test("an error that carries a status is judged by it", async () => {
+  const body = { why: "no" };
+  const used = (status) => ({ status, bodyUsed: true, text: assert.fail });
+  const errorsOf = (status) => [
+    () => Response.json(body, { status }),
+    () => ({ response: Response.json(body, { status }) }),
+    () => ({ response: used(status), data: body }),
+    () => ({ response: { status, data: body, headers: {} }, config: "credentials" }),
+    () => ({ status, data: body }),
+    () => ({ statusCode: status, data: body }),
+  ];
+  for (const [status, attempts] of [[422, 1], [500, 5]]) {
+    for (const createError of errorsOf(status)) {
+      const { queue, signals } = await overHttp(() => Promise.reject(createError()));
+      assert.deepEqual([statuses(queue), queue.unsent[0].error, signals.length], [["one rejected"], { status, body }, attempts]);
+    }
+  }
+  for (const createError of [...errorsOf(503), () => ({ status: 0 }), () => ({ status: "error" }), () => undefined]) {
+    const { queue } = await overHttp(() => Promise.reject(createError()));
+    assert.deepEqual(statuses(queue), ["one retrying"]);
+  }
+});
+
+test("a slow request gets through, and the next message starts with the usual timeout", async () => {
+  const attempts = [];
+  const queue = new SendQueue(({ text }) => {
+    attempts.push(text);
+    return new Promise((resolve) => setTimeout(() => resolve(Response.json({})), 35_000));
+  });
+  queue.add({ text: "one" });
+  queue.add({ text: "two" });
+  for (let step = 0; step < 150; step++) await pass(1000);
+  assert.deepEqual([attempts, queue.unsent], [["one", "one", "one", "two", "two", "two"], []]);
+});
+
+test("a push gets more time after it has timed out on its way, but not after it has waited in the buffer", async () => {
+  const channel = joined(connected({ heartbeatIntervalMs: 1e9 }));
+  const pushes = mock.method(channel, "push");
+  const queue = new SendQueue((message) => channel.push("say", message));
+  queue.add({ text: "one" });
+  await pass(10_000);
+  await pass(500);
+  await pass(19_999);
+  latest().say(...latest().sent.findLast((message) => message[3] === "say").slice(0, 3), "phx_reply", { status: "ok" });
+  await settled();
+  assert.deepEqual([said().length, queue.unsent], [2, []]);
+
+  latest().drop();
+  queue.add({ text: "two" });
+  await pass(10_000);
+  await pass(500);
+  assert.deepEqual(pushes.mock.calls.map(({ result }) => result.timeout), [10_000, 20_000, 10_000, 10_000]);
+});
+
+/** Opens a page whose requests hang. `sent` has their texts. */
+function pageWithQueue(t) {
+  const page = fakePage();
+  t.after(page.remove);
+  const sent = [];
+  const queue = new SendQueue(({ text }) => new Promise(() => sent.push(text)), { storageKey: "ann" });
+  return { page, queue, sent };
+}
+
+const storeFromAnotherPage = (text) => stored.set("ann", JSON.stringify([{ message: { id: text, text }, status: "sending" }]));
+
+test("a page from the back/forward cache continues with the tab's messages", (t) => {
+  const { page, queue, sent } = pageWithQueue(t);
+  queue.add({ text: "discarded" });
+  page.hide();
+  page.show();
+  page.leave();
+  storeFromAnotherPage("added");
+  page.show();
+  page.comeBack();
+  assert.deepEqual([statuses(queue), sent], [["added sending"], ["discarded", "added"]]);
+  queue.stop();
+  page.leave();
+  page.comeBack();
+  assert.equal(sent.length, 2);
+});
+
+test("such a page keeps the messages that didn't fit into the storage", (t) => {
+  const { page, queue } = pageWithQueue(t);
+  sessionStorage.setItem = () => assert.fail("the storage is full");
+  queue.add({ text: "large" });
+  page.leave();
+  storeFromAnotherPage("added");
+  page.comeBack();
+  assert.deepEqual(statuses(queue), ["large sending", "added sending"]);
 });

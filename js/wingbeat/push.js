@@ -210,9 +210,14 @@ export class Push {
    */
   restart(timeout) {
     this.cancel();
-    this.timeout = timeout;
     this.received = null;
     this.ref = null;
+    this.changeTimeout(timeout);
+  }
+
+  /** Replaces the timeout of a push that has no reply yet. @param {number} timeout milliseconds from now @internal */
+  changeTimeout(timeout) {
+    this.timeout = timeout;
     // If the page was paused and the timer fires late, `Deadline` waits a little longer for a reply. A buffered push
     // gets no such extra time, because it must not be sent after its timeout. A join gets the extra time even before it
     // is sent, because its connection may have opened during the pause.

@@ -2,6 +2,7 @@
 
 import { throwLater } from "./callbacks.js";
 import { Push } from "./push.js";
+import { isTemporaryStatus, statusOf } from "./status.js";
 
 /**
  * - `sent`: the server has confirmed the message, and `value` is its reply. Otherwise `value` is the error.
@@ -12,6 +13,7 @@ import { Push } from "./push.js";
  * @property {"sent" | "rejected" | "delayed" | "crashed"} kind
  * @property {any} value
  * @property {number} [retryAfterMs] the delay that the server has requested
+ * @property {boolean} [isOutOfTime] whether the attempt was on its way when its timeout ended
  */
 
 /** Wingbeat's own reasons for a temporary error. */
@@ -33,6 +35,21 @@ export async function outcomeOf(request) {
 }
 
 /**
+ * Judges a rejected promise. Wrappers of `fetch` reject for an error status, and `fetch` itself for a network error.
+ * @internal
+ * @param {any} error
+ * @returns {Promise<Outcome>}
+ */
+export async function outcomeOfError(error) {
+  const status = statusOf(error);
+  if (!status) return { kind: "delayed", value: error };
+  const response = error.response ?? error;
+  if (response.bodyUsed === false) return outcomeOfResponse(response);
+  // The wrapper has read the body. Keep nothing else of its error, which may hold the request's credentials.
+  return outcomeOfStatus(status, error.data ?? response.data, response.headers);
+}
+
+/**
  * Rejects a message because of a bug in the page, and reports the bug.
  * @internal
  * @param {unknown} error
@@ -49,7 +66,8 @@ function outcomeOfPush(push) {
     push.whenAnswered(({ status, response }) => {
       // Another push may have been the large one, so the queue tries again, but not forever.
       if (push.closeCode === TOO_LARGE) return resolve({ kind: "crashed", value: { source: "client", reason: "too_large" } });
-      resolve({ kind: kindOfReply(push, status, response), value: response, retryAfterMs: response?.retry_after_ms });
+      const isOutOfTime = status === "timeout" && push.ref !== null && response.reason !== "no_reply";
+      resolve({ kind: kindOfReply(push, status, response), value: response, retryAfterMs: response?.retry_after_ms, isOutOfTime });
     });
   });
 }
@@ -67,7 +85,6 @@ function kindOfReply(push, status, response) {
 
 /** @param {Response} response @returns {Promise<Outcome>} */
 async function outcomeOfResponse(response) {
-  const { status } = response;
   const text = await response.text();
   /** @type {unknown} */
   let body = text;
@@ -78,8 +95,13 @@ async function outcomeOfResponse(response) {
     if (response.redirected && response.ok) return { kind: "rejected", value: { status: 401, body: "" } };
   }
   if (response.ok) return { kind: "sent", value: body };
+  return outcomeOfStatus(response.status, body, response.headers);
+}
+
+/** @param {number} status of a failure @param {unknown} body @param {Headers | undefined} headers @returns {Outcome} */
+function outcomeOfStatus(status, body, headers) {
   const value = { status, body };
   if (status === 500) return { kind: "crashed", value };
-  const isTemporary = status > 500 || status === 408 || status === 429;
-  return { kind: isTemporary ? "delayed" : "rejected", value, retryAfterMs: Number(response.headers.get("Retry-After")) * 1000 };
+  if (!isTemporaryStatus(status)) return { kind: "rejected", value };
+  return { kind: "delayed", value, retryAfterMs: Number(headers?.get?.("Retry-After")) * 1000 };
 }

@@ -3,8 +3,9 @@
 import { reconnectDelay } from "./backoff.js";
 import { callSafely } from "./callbacks.js";
 import { Deadline } from "./deadline.js";
+import { watchPage } from "./page.js";
 import { Push } from "./push.js";
-import { mistake, outcomeOf } from "./send_attempt.js";
+import { mistake, outcomeOf, outcomeOfError } from "./send_attempt.js";
 
 /** @import { Outcome } from "./send_attempt.js" */
 
@@ -13,7 +14,7 @@ const MAX_CRASHES = 5;
 
 /**
  * The message that is being sent, and its attempts so far.
- * @typedef {{id: string, tries: number, crashes: number, push?: Push}} Sending
+ * @typedef {{id: string, tries: number, crashes: number, timeouts: number, push?: Push}} Sending
  */
 
 /**
@@ -34,9 +35,11 @@ const MAX_CRASHES = 5;
  *   restores stored messages, it also runs shortly afterward.
  * @property {(message: M & {id: string}, reply: any) => void} [onSent] Runs when the server confirms a message, with
  *   the response of the push or the parsed body.
- * @property {string} [storageKey] Keeps unsent messages in `sessionStorage`, so that they survive a reload. Include the
- *   user's ID in the key, so that the tab's next user doesn't send them, and remove the item on logout.
- * @property {number} [timeout] How many milliseconds an HTTP request may take before it's retried. Default: 10,000.
+ * @property {string} [storageKey] Keeps unsent messages in `sessionStorage`, so that they survive a reload or a
+ *   move to another page with the same key. Include the user's ID in the key, so that the tab's next user doesn't send
+ *   them, and remove the item on logout.
+ * @property {number} [timeout] How many milliseconds a message's first HTTP request may take before it's retried.
+ *   Default: 10,000. A push has its own timeout. Either one doubles after each attempt that runs out of time.
  */
 
 /**
@@ -61,6 +64,10 @@ export class SendQueue {
   /** Ends an HTTP request, or the delay before the next attempt. @internal */
   _deadline = new Deadline();
   /** @internal */ _isStopped = false;
+  /** Whether the storage has got the latest list. @internal */
+  _isStored = true;
+  /** @type {(() => void) | undefined} @internal */
+  _unwatch;
   /** @internal */ _send;
   /** @internal */ _options;
 
@@ -73,9 +80,8 @@ export class SendQueue {
   constructor(send, options = {}) {
     this._send = send;
     this._options = options;
-    this._useStorage((key) => {
-      this.unsent = [...JSON.parse(sessionStorage.getItem(key) ?? "[]")];
-    });
+    this.unsent = this._read() ?? [];
+    if (options.storageKey) this._watchPage();
     // The page's callbacks may use the queue, so they must not run before the constructor has returned.
     if (this.unsent.length > 0) queueMicrotask(() => this._change(this.unsent));
   }
@@ -115,7 +121,38 @@ export class SendQueue {
    */
   stop() {
     this._isStopped = true;
+    this._unwatch?.();
     this._abandon();
+  }
+
+  /** The back/forward cache restores a page with its old queue, but the storage belongs to all pages of the tab. @internal */
+  _watchPage() {
+    let hasLeft = false;
+    const leave = () => {
+      hasLeft = true;
+    };
+    const see = () => {
+      if (!hasLeft) return;
+      hasLeft = false;
+      this._restore();
+    };
+    this._unwatch = watchPage({ leave, see });
+  }
+
+  /** Continues with the stored messages, which another page may have sent, discarded or added. @internal */
+  _restore() {
+    const stored = this._read();
+    if (!stored) return;
+    // No other page has seen a list that didn't fit into the storage.
+    const own = this._isStored ? [] : this.unsent;
+    const added = stored.filter(({ message }) => !own.some((unsent) => unsent.message.id === message.id));
+    this._abandon();
+    this._change([...own, ...added]);
+  }
+
+  /** @internal @returns {Unsent<M>[] | undefined} */
+  _read() {
+    return this._useStorage((key) => [...JSON.parse(sessionStorage.getItem(key) ?? "[]")]);
   }
 
   /** @internal @param {string} id */
@@ -136,22 +173,29 @@ export class SendQueue {
   _change(unsent) {
     if (this._isStopped) return;
     this.unsent = unsent;
+    this._isStored = false;
     this._useStorage((key) => {
       // Remove the old list first. If the new one is too large, the old one would bring back discarded messages.
       sessionStorage.removeItem(key);
       if (unsent.length > 0) sessionStorage.setItem(key, JSON.stringify(unsent));
+      this._isStored = true;
     });
     if (this._options.onChange) callSafely(this._options.onChange, unsent);
     this._sendNext();
   }
 
-  /** @internal @param {(key: string) => void} use */
+  /**
+   * @internal
+   * @template T
+   * @param {(key: string) => T} use
+   */
   _useStorage(use) {
     try {
-      if (this._options.storageKey) use(this._options.storageKey);
+      if (this._options.storageKey) return use(this._options.storageKey);
     } catch (error) {
       console.warn("wingbeat: unsent messages won't survive a reload, because sessionStorage failed:", error);
     }
+    return undefined;
   }
 
   /** @internal */
@@ -162,13 +206,13 @@ export class SendQueue {
       this._lastPush = undefined;
       return;
     }
-    this._current = { id: next.message.id, tries: 0, crashes: 0 };
+    this._current = { id: next.message.id, tries: 0, crashes: 0, timeouts: 0 };
     this._attempt(this._current, next.message);
   }
 
   /** @internal @param {Sending} current @param {M & {id: string}} message */
   async _attempt(current, message) {
-    const { kind, value, retryAfterMs } = await this._request(current, message);
+    const { kind, value, retryAfterMs, isOutOfTime } = await this._request(current, message);
     if (this._current !== current) return;
     this._deadline.cancel();
     if (kind === "sent") {
@@ -178,6 +222,7 @@ export class SendQueue {
     }
     current.tries += 1;
     if (kind === "crashed") current.crashes += 1;
+    if (isOutOfTime) current.timeouts += 1;
     const status = kind === "rejected" || current.crashes === MAX_CRASHES ? "rejected" : "retrying";
     if (status === "rejected") this._current = undefined;
     else {
@@ -205,18 +250,21 @@ export class SendQueue {
     } catch (error) {
       return mistake(error);
     }
+    // A large message on a slow link may need any amount of time, so the factor has no limit.
+    const factor = 2 ** current.timeouts;
     if (request instanceof Push) {
+      if (factor > 1 && !request.received) request.changeTimeout(request.timeout * factor);
       current.push = request;
       this._lastPush = request;
       return outcomeOf(request);
     }
     return new Promise((resolve) => {
       const fail = (/** @type {unknown} */ value) => resolve({ kind: "delayed", value });
-      this._deadline.start(this._options.timeout ?? 10_000, () => {
-        fail(new Error("the server did not answer in time"));
+      this._deadline.start((this._options.timeout ?? 10_000) * factor, () => {
+        resolve({ kind: "delayed", value: new Error("the server did not answer in time"), isOutOfTime: true });
         controller.abort();
       });
-      Promise.resolve(request).then(outcomeOf).then(resolve, fail);
+      Promise.resolve(request).then(outcomeOf, outcomeOfError).then(resolve, fail);
     });
   }
 }

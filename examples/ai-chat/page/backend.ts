@@ -8,16 +8,17 @@ let user = "";
 /** A request has failed. The message is for the user. */
 export class RequestError extends Error {}
 
+/** Has no time limit, because `SendQueue` sets its own. */
 export async function fetchAsUser(input: RequestInfo | URL, init: RequestInit = {}): Promise<Response> {
   const headers = { "content-type": "application/json", "x-user": user };
-  const signal = AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...(init.signal ? [init.signal] : [])]);
-  const response = await fetch(input, { ...init, headers, signal });
+  const response = await fetch(input, { ...init, headers });
   if (response.status === 401) location.reload();
   return response;
 }
 
 export async function request(input: RequestInfo | URL, init: RequestInit = {}): Promise<Response> {
-  const response = await fetchAsUser(input, init).catch(() => {
+  const signal = AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...(init.signal ? [init.signal] : [])]);
+  const response = await fetchAsUser(input, { ...init, signal }).catch(() => {
     init.signal?.throwIfAborted();
     throw new RequestError("The server can't be reached. Check your connection.");
   });

@@ -325,9 +325,12 @@ var Push = class {
 	}
 	restart(timeout) {
 		this.cancel();
-		this.timeout = timeout;
 		this.received = null;
 		this.ref = null;
+		this.changeTimeout(timeout);
+	}
+	changeTimeout(timeout) {
+		this.timeout = timeout;
 		const expectsMessage = () => this.ref !== null || this.event === "phx_join";
 		this._deadline.start(timeout, () => this.settle("timeout", {}), expectsMessage);
 	}
@@ -3745,6 +3748,17 @@ function cachedToken(request, { user, onLogout }) {
 function isId(id) {
 	return typeof id === "string" || Number.isSafeInteger(id);
 }
+// js/wingbeat/status.js
+function statusOf(error) {
+	return [
+		error?.status,
+		error?.statusCode,
+		error?.response?.status
+	].find((status) => Number.isInteger(status) && status >= 300 && status < 600);
+}
+function isTemporaryStatus(status) {
+	return status >= 500 || status === 408 || status === 429;
+}
 // js/wingbeat/send_attempt.js
 const TEMPORARY = /^((room )?(busy|unavailable)|too many rooms|no answer|not saved|unmatched topic|buffer_full)$/;
 const TOO_LARGE = 1009;
@@ -3753,6 +3767,16 @@ async function outcomeOf(request) {
 	const response = request;
 	if (typeof response?.text === "function") return outcomeOfResponse(response);
 	return mistake(new TypeError("a SendQueue's function must return a push, or the response of fetch"));
+}
+async function outcomeOfError(error) {
+	const status = statusOf(error);
+	if (!status) return {
+		kind: "delayed",
+		value: error
+	};
+	const response = error.response ?? error;
+	if (response.bodyUsed === false) return outcomeOfResponse(response);
+	return outcomeOfStatus(status, error.data ?? response.data, response.headers);
 }
 function mistake(error) {
 	throwLater(error);
@@ -3771,10 +3795,12 @@ function outcomeOfPush(push) {
 					reason: "too_large"
 				}
 			});
+			const isOutOfTime = status === "timeout" && push.ref !== null && response.reason !== "no_reply";
 			resolve({
 				kind: kindOfReply(push, status, response),
 				value: response,
-				retryAfterMs: response?.retry_after_ms
+				retryAfterMs: response?.retry_after_ms,
+				isOutOfTime
 			});
 		});
 	});
@@ -3786,7 +3812,6 @@ function kindOfReply(push, status, response) {
 	return response?.retry === true || response?.retry_after_ms >= 0 || TEMPORARY.test(response?.reason) ? "delayed" : "rejected";
 }
 async function outcomeOfResponse(response) {
-	const { status } = response;
 	const text = await response.text();
 	let body = text;
 	try {
@@ -3804,6 +3829,9 @@ async function outcomeOfResponse(response) {
 		kind: "sent",
 		value: body
 	};
+	return outcomeOfStatus(response.status, body, response.headers);
+}
+function outcomeOfStatus(status, body, headers) {
 	const value = {
 		status,
 		body
@@ -3812,10 +3840,14 @@ async function outcomeOfResponse(response) {
 		kind: "crashed",
 		value
 	};
+	if (!isTemporaryStatus(status)) return {
+		kind: "rejected",
+		value
+	};
 	return {
-		kind: status > 500 || status === 408 || status === 429 ? "delayed" : "rejected",
+		kind: "delayed",
 		value,
-		retryAfterMs: Number(response.headers.get("Retry-After")) * 1e3
+		retryAfterMs: Number(headers?.get?.("Retry-After")) * 1e3
 	};
 }
 // js/wingbeat/send_queue.js
@@ -3826,14 +3858,15 @@ var SendQueue = class {
 	_lastPush;
 	_deadline = new Deadline();
 	_isStopped = false;
+	_isStored = true;
+	_unwatch;
 	_send;
 	_options;
 	constructor(send, options = {}) {
 		this._send = send;
 		this._options = options;
-		this._useStorage((key) => {
-			this.unsent = [...JSON.parse(sessionStorage.getItem(key) ?? "[]")];
-		});
+		this.unsent = this._read() ?? [];
+		if (options.storageKey) this._watchPage();
 		if (this.unsent.length > 0) queueMicrotask(() => this._change(this.unsent));
 	}
 	add(fields) {
@@ -3858,7 +3891,34 @@ var SendQueue = class {
 	}
 	stop() {
 		this._isStopped = true;
+		this._unwatch?.();
 		this._abandon();
+	}
+	_watchPage() {
+		let hasLeft = false;
+		const leave = () => {
+			hasLeft = true;
+		};
+		const see = () => {
+			if (!hasLeft) return;
+			hasLeft = false;
+			this._restore();
+		};
+		this._unwatch = watchPage({
+			leave,
+			see
+		});
+	}
+	_restore() {
+		const stored = this._read();
+		if (!stored) return;
+		const own = this._isStored ? [] : this.unsent;
+		const added = stored.filter(({ message }) => !own.some((unsent) => unsent.message.id === message.id));
+		this._abandon();
+		this._change([...own, ...added]);
+	}
+	_read() {
+		return this._useStorage((key) => [...JSON.parse(sessionStorage.getItem(key) ?? "[]")]);
 	}
 	_without(id) {
 		return this.unsent.filter(({ message }) => message.id !== id);
@@ -3872,16 +3932,18 @@ var SendQueue = class {
 	_change(unsent) {
 		if (this._isStopped) return;
 		this.unsent = unsent;
+		this._isStored = false;
 		this._useStorage((key) => {
 			sessionStorage.removeItem(key);
 			if (unsent.length > 0) sessionStorage.setItem(key, JSON.stringify(unsent));
+			this._isStored = true;
 		});
 		if (this._options.onChange) callSafely(this._options.onChange, unsent);
 		this._sendNext();
 	}
 	_useStorage(use) {
 		try {
-			if (this._options.storageKey) use(this._options.storageKey);
+			if (this._options.storageKey) return use(this._options.storageKey);
 		} catch (error) {
 			console.warn("wingbeat: unsent messages won't survive a reload, because sessionStorage failed:", error);
 		}
@@ -3896,12 +3958,13 @@ var SendQueue = class {
 		this._current = {
 			id: next.message.id,
 			tries: 0,
-			crashes: 0
+			crashes: 0,
+			timeouts: 0
 		};
 		this._attempt(this._current, next.message);
 	}
 	async _attempt(current, message) {
-		const { kind, value, retryAfterMs } = await this._request(current, message);
+		const { kind, value, retryAfterMs, isOutOfTime } = await this._request(current, message);
 		if (this._current !== current) return;
 		this._deadline.cancel();
 		if (kind === "sent") {
@@ -3910,6 +3973,7 @@ var SendQueue = class {
 		}
 		current.tries += 1;
 		if (kind === "crashed") current.crashes += 1;
+		if (isOutOfTime) current.timeouts += 1;
 		const status = kind === "rejected" || current.crashes === MAX_CRASHES ? "rejected" : "retrying";
 		if (status === "rejected") this._current = void 0;
 		else {
@@ -3938,7 +4002,9 @@ var SendQueue = class {
 		} catch (error) {
 			return mistake(error);
 		}
+		const factor = 2 ** current.timeouts;
 		if (request instanceof Push) {
+			if (factor > 1 && !request.received) request.changeTimeout(request.timeout * factor);
 			current.push = request;
 			this._lastPush = request;
 			return outcomeOf(request);
@@ -3948,11 +4014,15 @@ var SendQueue = class {
 				kind: "delayed",
 				value
 			});
-			this._deadline.start(this._options.timeout ?? 1e4, () => {
-				fail(new Error("the server did not answer in time"));
+			this._deadline.start((this._options.timeout ?? 1e4) * factor, () => {
+				resolve({
+					kind: "delayed",
+					value: new Error("the server did not answer in time"),
+					isOutOfTime: true
+				});
 				controller.abort();
 			});
-			Promise.resolve(request).then(outcomeOf).then(resolve, fail);
+			Promise.resolve(request).then(outcomeOf, outcomeOfError).then(resolve, fail);
 		});
 	}
 };

@@ -95,6 +95,7 @@
     ("wingbeat/send_queue.d.ts", include_str!("wingbeat/send_queue.d.ts")),
     ("wingbeat/serializer.d.ts", include_str!("wingbeat/serializer.d.ts")),
     ("wingbeat/socket.d.ts", include_str!("wingbeat/socket.d.ts")),
+    ("wingbeat/status.d.ts", include_str!("wingbeat/status.d.ts")),
     ("wingbeat/timer.d.ts", include_str!("wingbeat/timer.d.ts")),
     ("wingbeat/token/cache.d.ts", include_str!("wingbeat/token/cache.d.ts")),
     ("wingbeat/token/demands.d.ts", include_str!("wingbeat/token/demands.d.ts")),

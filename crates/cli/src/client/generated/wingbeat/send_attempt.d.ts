@@ -5,4 +5,8 @@ export type Outcome = {
      * the delay that the server has requested
      */
     retryAfterMs?: number;
+    /**
+     * whether the attempt was on its way when its timeout ended
+     */
+    isOutOfTime?: boolean;
 };

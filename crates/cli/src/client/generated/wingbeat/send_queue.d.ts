@@ -3,6 +3,7 @@ export type Sending = {
     id: string;
     tries: number;
     crashes: number;
+    timeouts: number;
     push?: Push;
 };
 export type Unsent<M = any> = {
@@ -30,18 +31,20 @@ export type SendQueueOptions<M = any> = {
         id: string;
     }, reply: any) => void;
     /**
-     * Keeps unsent messages in `sessionStorage`, so that they survive a reload. Include the
-     * user's ID in the key, so that the tab's next user doesn't send them, and remove the item on logout.
+     * Keeps unsent messages in `sessionStorage`, so that they survive a reload or a
+     * move to another page with the same key. Include the user's ID in the key, so that the tab's next user doesn't send
+     * them, and remove the item on logout.
      */
     storageKey?: string;
     /**
-     * How many milliseconds an HTTP request may take before it's retried. Default: 10,000.
+     * How many milliseconds a message's first HTTP request may take before it's retried.
+     * Default: 10,000. A push has its own timeout. Either one doubles after each attempt that runs out of time.
      */
     timeout?: number;
 };
 /**
  * The message that is being sent, and its attempts so far.
- * @typedef {{id: string, tries: number, crashes: number, push?: Push}} Sending
+ * @typedef {{id: string, tries: number, crashes: number, timeouts: number, push?: Push}} Sending
  */
 /**
  * A message that the server has not confirmed.
@@ -60,9 +63,11 @@ export type SendQueueOptions<M = any> = {
  *   restores stored messages, it also runs shortly afterward.
  * @property {(message: M & {id: string}, reply: any) => void} [onSent] Runs when the server confirms a message, with
  *   the response of the push or the parsed body.
- * @property {string} [storageKey] Keeps unsent messages in `sessionStorage`, so that they survive a reload. Include the
- *   user's ID in the key, so that the tab's next user doesn't send them, and remove the item on logout.
- * @property {number} [timeout] How many milliseconds an HTTP request may take before it's retried. Default: 10,000.
+ * @property {string} [storageKey] Keeps unsent messages in `sessionStorage`, so that they survive a reload or a
+ *   move to another page with the same key. Include the user's ID in the key, so that the tab's next user doesn't send
+ *   them, and remove the item on logout.
+ * @property {number} [timeout] How many milliseconds a message's first HTTP request may take before it's retried.
+ *   Default: 10,000. A push has its own timeout. Either one doubles after each attempt that runs out of time.
  */
 /**
  * Gives each message an ID, and retries it until the server confirms or rejects it.
