@@ -2,7 +2,7 @@
 //
 //   import { SocketProvider, useTopic } from "wingbeat/react";
 //   <SocketProvider user={user.id} createSocket={() => new Socket("/socket", { authToken })}>...</SocketProvider>
-//   useTopic("board:1", { onLoad: refetch, on: { moved: ({ ticket }) => show(ticket) } });
+//   useTopic("board:1", { onLoad: () => refetch(), on: { moved: ({ ticket }) => show(ticket) } });
 
 export { usePresence } from "./react/presence.js";
 export { SocketProvider, useConnectionState, useSocket } from "./react/provider.js";

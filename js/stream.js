@@ -4,7 +4,7 @@
 // A socket has one `Subscription` for each topic, which collects the pieces in a `Transcript`. A `Reader` turns that
 // into the body of a response, and a `Watcher` reports its state.
 //
-// These modules import only types from the browser client, so a page loads the client once.
+// These modules import only types and the small `Loader` from the browser client, so a page loads the client once.
 
 export { resumableFetch } from "./stream/fetch.js";
 export { watchAnswers } from "./stream/watcher.js";

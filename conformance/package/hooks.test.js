@@ -106,6 +106,25 @@ function defineTests(lib) {
     assert.deepEqual(board, ["load", 1, "load", 2, "load"]);
   });
 
+  test("a failed load is an error until a retry succeeds, and an unmount aborts a load", async (t) => {
+    const { server, render, text, warnings } = openPage(t);
+    const calls = [];
+    const onLoad = (reason, signal) => new Promise((resolve, reject) => calls.push({ reason, signal, resolve, reject }));
+    function Board() {
+      const { error } = useTopic("board:1", { onLoad });
+      return error && `${error.reason} ${error.cause.status}`;
+    }
+    await render(h(Board));
+    await run(() => calls[0].reject({ status: 502 }));
+    assert.equal(text(), "load_failed 502");
+    await run(async () => (await eventually("the load runs again", () => calls[1])).resolve());
+    assert.equal(text(), "");
+    await run(() => server.gap("board:1"));
+    await render([]);
+    assert.deepEqual(calls.map(({ reason, signal }) => `${reason} ${signal.aborted}`), ["join false", "join false", "gap true"]);
+    assert.match(warnings.pop(), /will run again/);
+  });
+
   test("a gap is logged if the component has no onLoad", async (t) => {
     const { server, render, warnings } = openPage(t);
     await render(h(() => void useTopic("board:1", { on: { note() {} } })));

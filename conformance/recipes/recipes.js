@@ -37,6 +37,7 @@ export const FILES = Object.fromEntries(
 const OWN = `
 const show = (value) => console.log(JSON.stringify(value));
 const loadEverything = () => {};
+const showBoard = (_board) => {};
 const showLogin = () => { throw new Error("the token was refused"); };
 const fetchToken = async (..._) => JSON.parse(await (await fetch("http://127.0.0.1:8000/token")).text()).token;
 `;

@@ -6,7 +6,8 @@ import { useInsertionEffect, useMemo } from "react";
 /** @import { Session } from "./session.js" */
 
 /**
- * The server's response to a rejected join, or the reason `replaced` or `closed` for a channel that has ended.
+ * The server's response to a rejected join, the reason `replaced` or `closed` for a channel that has ended,
+ * or the reason `load_failed` with the error of `onLoad` as `cause`.
  * @typedef {{reason?: string, [field: string]: any}} TopicError
  */
 

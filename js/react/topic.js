@@ -5,7 +5,7 @@ import { useCallback, useEffect, useState } from "react";
 import { join, latest, useSubscription } from "./channel.js";
 import { useSession } from "./provider.js";
 
-/** @import { Events, History, Topic } from "../wingbeat/channel.js" */
+/** @import { Events, History, LoadReason, Topic } from "../wingbeat/channel.js" */
 /** @import { Given } from "../wingbeat/params.js" */
 /** @import { Subscription, TopicError } from "./channel.js" */
 
@@ -14,8 +14,9 @@ import { useSession } from "./provider.js";
  * @template {Topic} T
  * @typedef {object} TopicOptions
  * @property {{[E in keyof Events<T>]?: (payload: Events<T>[E]) => void}} [on] The handler for each event.
- * @property {() => void} [onLoad] Runs whenever the component must load its data: after the first join, after a gap,
- *   and after every rejoin of a topic without history.
+ * @property {(reason: LoadReason, signal: AbortSignal) => unknown} [onLoad] Runs whenever the component must load its
+ *   data: after the first join, after a gap, and after every rejoin of a topic without history. A rejected promise is
+ *   retried as with `channel.onLoad`, and the hook returns an `error` with the reason `load_failed` until a load succeeds.
  * @property {(response: T["join"]["ok"]) => void} [onJoin] Receives the response of each successful join, such as a
  *   room's snapshot.
  * @property {Given<T["join"]["payload"]>} [params] The join payload. An object is compared by its values.
@@ -31,6 +32,8 @@ import { useSession } from "./provider.js";
  *   ...rest: undefined extends T["push"][E]["payload"] ? [payload?: T["push"][E]["payload"]] : [payload: T["push"][E]["payload"]]
  * ) => Promise<T["push"][E]["ok"]>} PushFunction
  */
+
+/** @typedef {{subscription: object, error: TopicError} | null} Failure */
 
 /**
  * Joins a topic while the component is mounted.
@@ -52,7 +55,8 @@ import { useSession } from "./provider.js";
 export function useTopic(topic, options = {}) {
   const subscription = useSubscription(topic, /** @type {TopicOptions<any>} */ (options));
   const session = useSession();
-  const [failure, setFailure] = useState(/** @type {{subscription: object, error: TopicError} | null} */ (null));
+  const [failure, setFailure] = useState(/** @type {Failure} */ (null));
+  const [loadFailure, setLoadFailure] = useState(/** @type {Failure} */ (null));
   useEffect(() => {
     if (!session || !subscription.topic) return undefined;
     const { channel, leave } = join(session, () => subscription, (error) => setFailure(error && { subscription, error }));
@@ -81,7 +85,8 @@ export function useTopic(topic, options = {}) {
   useEffect(() => {
     const { channel } = subscription;
     if (!channel || !loadsData) return undefined;
-    const ref = channel.onLoad(() => latest(subscription)?.onLoad?.());
+    const report = (/** @type {TopicError | null} */ error) => setLoadFailure(error && { subscription, error });
+    const ref = channel.onLoad((reason, signal) => load(subscription, reason, signal, report));
     return () => channel.off("phx_load", ref);
   }, [subscription, loadsData]);
 
@@ -96,7 +101,26 @@ export function useTopic(topic, options = {}) {
     },
     [subscription],
   );
-  return { push: /** @type {any} */ (push), error: failure?.subscription === subscription ? failure.error : null };
+  const error = [failure, loadsData ? loadFailure : null].find((it) => it?.subscription === subscription)?.error ?? null;
+  return { push: /** @type {any} */ (push), error };
+}
+
+/**
+ * Calls the component's `onLoad`, and reports its result.
+ * @param {Subscription<TopicOptions<any>>} subscription
+ * @param {LoadReason} reason
+ * @param {AbortSignal} signal
+ * @param {(error: TopicError | null) => void} report
+ */
+function load(subscription, reason, signal, report) {
+  const handleSuccess = () => {
+    if (!signal.aborted) report(null);
+  };
+  const handleError = (/** @type {unknown} */ cause) => {
+    if (!signal.aborted) report({ reason: "load_failed", cause });
+    throw cause;
+  };
+  return Promise.resolve(latest(subscription)?.onLoad?.(reason, signal)).then(handleSuccess, handleError);
 }
 
 /** @param {Subscription<unknown>} subscription @param {string} event @param {unknown} payload */

@@ -1,5 +1,6 @@
 // Tells a page when to load a chat from its backend, and whether to resume an answer.
 
+import { Loader } from "../wingbeat/loader.js";
 import { Requests } from "./requests.js";
 import { SILENCE_MS, SilenceTimer } from "./silence.js";
 import { Subscription } from "./subscription.js";
@@ -20,9 +21,6 @@ import { Subscription } from "./subscription.js";
 
 /** @typedef {(answer: AnswerState | null, signal: AbortSignal) => unknown} Callback */
 
-const FIRST_RETRY_MS = 1000;
-const MAX_RETRY_MS = 30_000;
-
 /**
  * Reports the state of a topic's latest answer after joining, after a gap, and whenever the state changes.
  *
@@ -32,7 +30,7 @@ const MAX_RETRY_MS = 30_000;
  * - Calls wait while the socket's `resumableFetch` has a request in progress or is reading this topic. After a Stop,
  *   they wait until the worker has stored its text.
  * - `signal` aborts when a call is outdated, and the resulting error is ignored. Any other error is logged, and the
- *   call is repeated with a growing delay of up to 30 seconds.
+ *   call is repeated with a growing delay of up to 30 seconds, unless the error has a 4xx status other than 408 or 429.
  * - The call is also repeated, with the same delays, if a `GET` through `resumableFetch` fails or returns 204 while the
  *   answer is running.
  * - If the topic has no history or the server rejects the join, the watcher logs an error to the console.
@@ -54,22 +52,22 @@ class Watcher {
   role = /** @type {const} */ ("watcher");
   /** @type {string | undefined} identifies the state that the page has; `undefined` if a report is due in any state */
   #reported;
-  /** @type {AbortController | undefined} that of the call that is running */
-  #call;
-  /** @type {ReturnType<typeof setTimeout> | undefined} */
-  #retry;
-  #failures = 0;
   #isSilent = false;
   #subscription;
   #requests;
   #callback;
   #silence;
+  #loader;
 
   /** @param {Subscription} subscription @param {Requests} requests @param {Callback} callback */
   constructor(subscription, requests, callback) {
     this.#subscription = subscription;
     this.#requests = requests;
     this.#callback = callback;
+    this.#loader = new Loader(`the callback that watches "${subscription.topic}"`, () => {
+      this.#reported = undefined;
+      this.update();
+    });
     this.#silence = new SilenceTimer(subscription.socket, SILENCE_MS, () => {
       this.#isSilent = true;
       this.update();
@@ -82,7 +80,7 @@ class Watcher {
     this.#requests.watchers.delete(this);
     this.#subscription.remove(this);
     this.#silence.stop();
-    this.#cancelCall();
+    this.#loader.cancel();
   }
 
   /** The callback runs later, so that it cannot change the subscription while that handles a message. */
@@ -115,8 +113,8 @@ class Watcher {
 
   /** A chat that was loaded before the page asked would remove the new question from the page. */
   handleAsk() {
-    if (!this.#call) return;
-    this.#cancelCall();
+    if (!this.#loader.isRunning()) return;
+    this.#loader.cancel();
     this.#reported = undefined;
   }
 
@@ -125,7 +123,7 @@ class Watcher {
     const subscription = this.#subscription;
     const answer = subscription.transcript.current;
     const isRunning = answer && !answer.end && !this.#isSilent && !subscription.isForgotten;
-    if (isRunning && !subscription.has("reader")) this.#retryLater();
+    if (isRunning && !subscription.has("reader")) this.#loader.retryLater();
   }
 
   #awaitPiece() {
@@ -151,44 +149,7 @@ class Watcher {
     const key = JSON.stringify([state, answer?.attempt.hasEnded]);
     if (key === this.#reported) return;
     this.#reported = key;
-    this.#report(state);
-  }
-
-  /** @param {AnswerState | null} state */
-  async #report(state) {
-    this.#cancelCall();
-    const call = new AbortController();
-    this.#call = call;
-    try {
-      await this.#callback(state, call.signal);
-      // The resume of a running answer can still fail.
-      if (!call.signal.aborted && state?.end !== null) this.#failures = 0;
-    } catch (error) {
-      if (!call.signal.aborted) this.#handleCallError(error);
-    }
-    if (this.#call === call) this.#call = undefined;
-  }
-
-  /** @param {unknown} error */
-  #handleCallError(error) {
-    console.error("wingbeat:", `the callback that watches "${this.#subscription.topic}" has failed, and will run again`, error);
-    this.#retryLater();
-  }
-
-  #retryLater() {
-    clearTimeout(this.#retry);
-    // Jitter keeps the pages of a backend that was down from all returning at the same moment.
-    const delay = Math.min(FIRST_RETRY_MS * 2 ** this.#failures, MAX_RETRY_MS) * (1 - Math.random() / 2);
-    this.#failures += 1;
-    this.#retry = setTimeout(() => {
-      this.#reported = undefined;
-      this.update();
-    }, delay);
-  }
-
-  #cancelCall() {
-    clearTimeout(this.#retry);
-    this.#call?.abort();
-    this.#call = undefined;
+    // The resume of a running answer can still fail, so only an ended one resets the delay.
+    this.#loader.run((signal) => this.#callback(state, signal), state?.end !== null);
   }
 }

@@ -2,11 +2,13 @@
 
 import { Callbacks, callSafely } from "./callbacks.js";
 import { Member } from "./join/member.js";
+import { Load } from "./load.js";
 import { callable } from "./params.js";
 import { Push } from "./push.js";
 
 /** @import { Given } from "./params.js" */
 /** @typedef {"closed" | "joining" | "joined" | "errored" | "leaving"} State */
+/** @typedef {"join" | "gap" | "rejoin"} LoadReason */
 /** @typedef {import("./socket.js").Socket} Socket */
 
 /**
@@ -127,6 +129,8 @@ export class Channel {
   /** @internal */ _callbacks = new Callbacks();
   /** @type {Map<string, ((payload: any) => unknown) | undefined>} the handlers of questions, by event @internal */
   _answers = new Map();
+  /** @type {Map<number, Load>} the callbacks of `onLoad`, by ref @internal */
+  _loads = new Map();
 
   /**
    * Use `socket.channel(topic, params)` instead of this constructor.
@@ -202,7 +206,9 @@ export class Channel {
    * @returns {Push}
    */
   leave(timeout = this.timeout) {
-    return this.member.join.leave(this.member, timeout);
+    const leave = this.member.join.leave(this.member, timeout);
+    this._stopLoads();
+    return leave;
   }
 
   /**
@@ -261,6 +267,7 @@ export class Channel {
    */
   off(event, ref) {
     this._callbacks.remove(event, ref);
+    if (event === "phx_load") this._stopLoads(ref);
   }
 
   /**
@@ -289,11 +296,21 @@ export class Channel {
    *
    * The callback doesn't run after a rejoin that recovers all missed messages. If a gap occurs and the topic has
    * neither an `onLoad` nor a `phx_history` callback, the client logs a console warning.
-   * @param {(reason: "join" | "gap" | "rejoin") => void} callback
+   *
+   * If the callback returns a promise that rejects, the client logs the error and runs the callback again with the same
+   * reason, after a growing delay of up to 30 seconds. It doesn't if the error has a 4xx status other than 408 or 429,
+   * in `status`, `statusCode` or `response.status`. After `socket.disconnect()`, a retry waits for the next join.
+   *
+   * A newer load, `off` or the end of the channel cancels the retries, and aborts `signal` if the promise is pending.
+   * Pass `signal` to `fetch`, so that an outdated response can't replace a newer one.
+   * @param {(reason: LoadReason, signal: AbortSignal) => unknown} callback
    * @returns {number} A ref for `off("phx_load", ref)`.
    */
   onLoad(callback) {
-    return this._callbacks.add("phx_load", callback);
+    const load = new Load(this, callback);
+    const ref = this._callbacks.add("phx_load", (reason) => load.start(reason));
+    this._loads.set(ref, load);
+    return ref;
   }
 
   /**
@@ -406,9 +423,23 @@ export class Channel {
     return Boolean(this._answers.get(event));
   }
 
-  /** Calls the callbacks of `onLoad`. @param {"join" | "gap" | "rejoin"} reason @internal */
+  /** Calls the callbacks of `onLoad`. @param {LoadReason} reason @internal */
   requestLoad(reason) {
     this._callbacks.call("phx_load", reason);
+  }
+
+  /** Runs the retries of `onLoad` that a disconnect has postponed. @internal */
+  resumeLoads() {
+    for (const load of this._loads.values()) load.resume();
+  }
+
+  /** @param {number} [ref] without it, all loads are stopped @internal */
+  _stopLoads(ref) {
+    for (const [key, load] of this._loads) {
+      if (ref !== undefined && key !== ref) continue;
+      this._loads.delete(key);
+      load.stop();
+    }
   }
 
   /**
@@ -443,6 +474,7 @@ export class Channel {
     });
     if (event === "phx_close") member.close();
     else if (member.stage !== "closed") join.handleError();
+    if (event === "phx_close") this._stopLoads();
     this._callbacks.call(event, seen, ref, joinRef || this.joinRef());
     if (event === "phx_close") join.handleChannelClosed();
   }

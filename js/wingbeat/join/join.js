@@ -72,6 +72,11 @@ export class Join {
     return this.state === "joined" && this._isConnected();
   }
 
+  /** Whether the application has called `disconnect`. */
+  isSocketStopped() {
+    return this._context.intent() === "stopped";
+  }
+
   holdsPushes() {
     return this._repetition.holdsPushes();
   }

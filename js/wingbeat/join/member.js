@@ -141,7 +141,9 @@ export class Member {
     // With a position, the `phx_history` event that follows says whether the channel has missed anything.
     const mustLoad = !this.cursor.position() || this.cursor.isOptedOut();
     this._settle({ status: "ok", response });
-    if (mustLoad && this.state === "joined") this.channel.requestLoad(kind === "first" ? "join" : "rejoin");
+    if (this.state !== "joined") return;
+    if (mustLoad) this.channel.requestLoad(kind === "first" ? "join" : "rejoin");
+    else this.channel.resumeLoads();
   }
 
   /** Tells the application of a join that has failed. @param {Answer} answer @param {Pick<JoinContext, "intent">} socket */

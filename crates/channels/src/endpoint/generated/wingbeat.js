@@ -1078,7 +1078,9 @@ var Member = class {
 			status: "ok",
 			response
 		});
-		if (mustLoad && this.state === "joined") this.channel.requestLoad(kind === "first" ? "join" : "rejoin");
+		if (this.state !== "joined") return;
+		if (mustLoad) this.channel.requestLoad(kind === "first" ? "join" : "rejoin");
+		else this.channel.resumeLoads();
 	}
 	handleFailure(answer, socket) {
 		if (this._stage === "closed") return;
@@ -1146,6 +1148,93 @@ var Member = class {
 		this._hasWarned = true;
 		const hint = isSocketStarted ? `use join().receive("${status}", ..)` : "call socket.connect()";
 		console.warn("wingbeat:", `the join of "${this.channel.topic}" has ended with "${status}": ${hint}`, response);
+	}
+};
+// js/wingbeat/status.js
+function statusOf(error) {
+	return [
+		error?.status,
+		error?.statusCode,
+		error?.response?.status
+	].find((status) => Number.isInteger(status) && status >= 300 && status < 600);
+}
+function isTemporaryStatus(status) {
+	return status >= 500 || status === 408 || status === 429;
+}
+// js/wingbeat/loader.js
+const FIRST_RETRY_MS = 1e3;
+const MAX_RETRY_MS$1 = 3e4;
+var Loader = class {
+	_call;
+	_timer;
+	_failures = 0;
+	constructor(name, retry) {
+		this._name = name;
+		this._retry = retry;
+	}
+	isRunning() {
+		return this._call !== void 0;
+	}
+	async run(load, resetsDelay = true) {
+		this.cancel();
+		const call = new AbortController();
+		this._call = call;
+		try {
+			await load(call.signal);
+			if (!call.signal.aborted && resetsDelay) this._failures = 0;
+		} catch (error) {
+			if (!call.signal.aborted) this._handleError(error);
+		}
+		if (!call.signal.aborted) this._call = void 0;
+	}
+	retryLater() {
+		clearTimeout(this._timer);
+		const delay = Math.min(FIRST_RETRY_MS * 2 ** this._failures, MAX_RETRY_MS$1) * (1 - Math.random() / 2);
+		this._failures += 1;
+		this._timer = setTimeout(() => this._retry(), delay);
+	}
+	cancel() {
+		const call = this._call;
+		this._call = void 0;
+		clearTimeout(this._timer);
+		call?.abort();
+	}
+	_handleError(error) {
+		const status = statusOf(error) ?? 0;
+		const isFinal = status >= 400 && !isTemporaryStatus(status);
+		console.error("wingbeat:", `${this._name} has failed, and ${isFinal ? "won't be retried" : "will run again"}`, error);
+		if (!isFinal) this.retryLater();
+	}
+};
+// js/wingbeat/load.js
+var Load = class {
+	_reason = "join";
+	_stage = "ready";
+	constructor(channel, callback) {
+		this._callback = callback;
+		this._loader = new Loader(`the onLoad callback of "${channel.topic}"`, () => {
+			if (channel.member.join.isSocketStopped()) this._stage = "postponed";
+			else this.start(this._reason);
+		});
+	}
+	start(reason) {
+		if (this._stage === "stopped") return;
+		this._stage = "ready";
+		this._reason = reason;
+		this._loader.run((signal) => {
+			try {
+				return this._callback(reason, signal);
+			} catch (error) {
+				return throwLater(error);
+			}
+		});
+	}
+	resume() {
+		if (this._stage === "postponed") this.start(this._reason);
+	}
+	stop() {
+		this._stage = "stopped";
+		this._loader.cancel();
 	}
 };
 // js/wingbeat/params.js
@@ -1222,6 +1311,7 @@ var Channel = class Channel {
 	member;
 	_callbacks = new Callbacks();
 	_answers = new Map();
+	_loads = new Map();
 	constructor(topic, params, socket) {
 		this.topic = topic;
 		this.params = callable(params ?? {});
@@ -1252,7 +1342,9 @@ var Channel = class Channel {
 		return member.joinPush;
 	}
 	leave(timeout = this.timeout) {
-		return this.member.join.leave(this.member, timeout);
+		const leave = this.member.join.leave(this.member, timeout);
+		this._stopLoads();
+		return leave;
 	}
 	push(event, ...[payload = {}, timeout = this.timeout]) {
 		if (this.member.stage === "unused") throw new Error(`tried to push '${event}' to '${this.topic}' before joining: push after channel.join()`);
@@ -1269,12 +1361,16 @@ var Channel = class Channel {
 	}
 	off(event, ref) {
 		this._callbacks.remove(event, ref);
+		if (event === "phx_load") this._stopLoads(ref);
 	}
 	answer(event, handler) {
 		this._answers.set(event, handler);
 	}
 	onLoad(callback) {
-		return this._callbacks.add("phx_load", callback);
+		const load = new Load(this, callback);
+		const ref = this._callbacks.add("phx_load", (reason) => load.start(reason));
+		this._loads.set(ref, load);
+		return ref;
 	}
 	onClose(callback) {
 		return this._callbacks.add("phx_close", callback);
@@ -1331,6 +1427,16 @@ var Channel = class Channel {
 	requestLoad(reason) {
 		this._callbacks.call("phx_load", reason);
 	}
+	resumeLoads() {
+		for (const load of this._loads.values()) load.resume();
+	}
+	_stopLoads(ref) {
+		for (const [key, load] of this._loads) {
+			if (ref !== void 0 && key !== ref) continue;
+			this._loads.delete(key);
+			load.stop();
+		}
+	}
 	_intercept(event, payload, ref, joinRef) {
 		const changed = this.onMessage(event, payload, ref, joinRef);
 		if (payload && !changed) throw new Error("onMessage must return the payload");
@@ -1346,6 +1452,7 @@ var Channel = class Channel {
 		});
 		if (event === "phx_close") member.close();
 		else if (member.stage !== "closed") join.handleError();
+		if (event === "phx_close") this._stopLoads();
 		this._callbacks.call(event, seen, ref, joinRef || this.joinRef());
 		if (event === "phx_close") join.handleChannelClosed();
 	}
@@ -2661,6 +2768,9 @@ var Join = class {
 	canPush() {
 		return this.state === "joined" && this._isConnected();
 	}
+	isSocketStopped() {
+		return this._context.intent() === "stopped";
+	}
 	holdsPushes() {
 		return this._repetition.holdsPushes();
 	}
@@ -3747,17 +3857,6 @@ function cachedToken(request, { user, onLogout }) {
 }
 function isId(id) {
 	return typeof id === "string" || Number.isSafeInteger(id);
-}
-// js/wingbeat/status.js
-function statusOf(error) {
-	return [
-		error?.status,
-		error?.statusCode,
-		error?.response?.status
-	].find((status) => Number.isInteger(status) && status >= 300 && status < 600);
-}
-function isTemporaryStatus(status) {
-	return status >= 500 || status === 408 || status === 429;
 }
 // js/wingbeat/send_attempt.js
 const TEMPORARY = /^((room )?(busy|unavailable)|too many rooms|no answer|not saved|unmatched topic|buffer_full)$/;

@@ -86,6 +86,8 @@
     ("wingbeat/join/questions.d.ts", include_str!("wingbeat/join/questions.d.ts")),
     ("wingbeat/join/repetition.d.ts", include_str!("wingbeat/join/repetition.d.ts")),
     ("wingbeat/json.d.ts", include_str!("wingbeat/json.d.ts")),
+    ("wingbeat/load.d.ts", include_str!("wingbeat/load.d.ts")),
+    ("wingbeat/loader.d.ts", include_str!("wingbeat/loader.d.ts")),
     ("wingbeat/log.d.ts", include_str!("wingbeat/log.d.ts")),
     ("wingbeat/page.d.ts", include_str!("wingbeat/page.d.ts")),
     ("wingbeat/params.d.ts", include_str!("wingbeat/params.d.ts")),

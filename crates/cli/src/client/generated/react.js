@@ -237,6 +237,7 @@ function useTopic(topic, options = {}) {
 	const subscription = useSubscription(topic, options);
 	const session = useSession();
 	const [failure, setFailure] = useState(null);
+	const [loadFailure, setLoadFailure] = useState(null);
 	useEffect(() => {
 		if (!session || !subscription.topic) return void 0;
 		const { channel, leave } = join(session, () => subscription, (error) => setFailure(error && {
@@ -263,7 +264,11 @@ function useTopic(topic, options = {}) {
 	useEffect(() => {
 		const { channel } = subscription;
 		if (!channel || !loadsData) return void 0;
-		const ref = channel.onLoad(() => latest(subscription)?.onLoad?.());
+		const report = (error) => setLoadFailure(error && {
+			subscription,
+			error
+		});
+		const ref = channel.onLoad((reason, signal) => load(subscription, reason, signal, report));
 		return () => channel.off("phx_load", ref);
 	}, [subscription, loadsData]);
 	return {
@@ -281,8 +286,21 @@ function useTopic(topic, options = {}) {
 				return push.answer();
 			});
 		}, [subscription]),
-		error: failure?.subscription === subscription ? failure.error : null
+		error: [failure, loadsData ? loadFailure : null].find((it) => it?.subscription === subscription)?.error ?? null
 	};
+}
+function load(subscription, reason, signal, report) {
+	const handleSuccess = () => {
+		if (!signal.aborted) report(null);
+	};
+	const handleError = (cause) => {
+		if (!signal.aborted) report({
+			reason: "load_failed",
+			cause
+		});
+		throw cause;
+	};
+	return Promise.resolve(latest(subscription)?.onLoad?.(reason, signal)).then(handleSuccess, handleError);
 }
 async function send(subscription, event, payload) {
 	if (!subscription.channel || subscription.channel.isClosed() || subscription.channel.isLeaving()) await void 0;

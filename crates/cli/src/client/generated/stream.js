@@ -523,9 +523,63 @@ async function readText(body) {
 	for (let part = await reader.read(); !part.done; part = await reader.read()) text += decoder.decode(part.value, { stream: true });
 	return text;
 }
-// stream/watcher.js
+// wingbeat/status.js
+function statusOf(error) {
+	return [
+		error?.status,
+		error?.statusCode,
+		error?.response?.status
+	].find((status) => Number.isInteger(status) && status >= 300 && status < 600);
+}
+function isTemporaryStatus(status) {
+	return status >= 500 || status === 408 || status === 429;
+}
+// wingbeat/loader.js
 const FIRST_RETRY_MS = 1e3;
 const MAX_RETRY_MS = 3e4;
+var Loader = class {
+	_call;
+	_timer;
+	_failures = 0;
+	constructor(name, retry) {
+		this._name = name;
+		this._retry = retry;
+	}
+	isRunning() {
+		return this._call !== void 0;
+	}
+	async run(load, resetsDelay = true) {
+		this.cancel();
+		const call = new AbortController();
+		this._call = call;
+		try {
+			await load(call.signal);
+			if (!call.signal.aborted && resetsDelay) this._failures = 0;
+		} catch (error) {
+			if (!call.signal.aborted) this._handleError(error);
+		}
+		if (!call.signal.aborted) this._call = void 0;
+	}
+	retryLater() {
+		clearTimeout(this._timer);
+		const delay = Math.min(FIRST_RETRY_MS * 2 ** this._failures, MAX_RETRY_MS) * (1 - Math.random() / 2);
+		this._failures += 1;
+		this._timer = setTimeout(() => this._retry(), delay);
+	}
+	cancel() {
+		const call = this._call;
+		this._call = void 0;
+		clearTimeout(this._timer);
+		call?.abort();
+	}
+	_handleError(error) {
+		const status = statusOf(error) ?? 0;
+		const isFinal = status >= 400 && !isTemporaryStatus(status);
+		console.error("wingbeat:", `${this._name} has failed, and ${isFinal ? "won't be retried" : "will run again"}`, error);
+		if (!isFinal) this.retryLater();
+	}
+};
+// stream/watcher.js
 function watchAnswers(socket, topic, callback) {
 	const requests = Requests.of(socket);
 	if (typeof topic !== "string" || !topic) throw new TypeError(`expected a topic name, got ${JSON.stringify(topic)}`);
@@ -536,18 +590,20 @@ function watchAnswers(socket, topic, callback) {
 var Watcher = class {
 	role = "watcher";
 	#reported;
-	#call;
-	#retry;
-	#failures = 0;
 	#isSilent = false;
 	#subscription;
 	#requests;
 	#callback;
 	#silence;
+	#loader;
 	constructor(subscription, requests, callback) {
 		this.#subscription = subscription;
 		this.#requests = requests;
 		this.#callback = callback;
+		this.#loader = new Loader(`the callback that watches "${subscription.topic}"`, () => {
+			this.#reported = void 0;
+			this.update();
+		});
 		this.#silence = new SilenceTimer(subscription.socket, SILENCE_MS, () => {
 			this.#isSilent = true;
 			this.update();
@@ -559,7 +615,7 @@ var Watcher = class {
 		this.#requests.watchers.delete(this);
 		this.#subscription.remove(this);
 		this.#silence.stop();
-		this.#cancelCall();
+		this.#loader.cancel();
 	}
 	update() {
 		Promise.resolve().then(() => this.#reportIfDue());
@@ -582,14 +638,14 @@ var Watcher = class {
 		this.update();
 	}
 	handleAsk() {
-		if (!this.#call) return;
-		this.#cancelCall();
+		if (!this.#loader.isRunning()) return;
+		this.#loader.cancel();
 		this.#reported = void 0;
 	}
 	handleFailedResume() {
 		const subscription = this.#subscription;
 		const answer = subscription.transcript.current;
-		if (answer && !answer.end && !this.#isSilent && !subscription.isForgotten && !subscription.has("reader")) this.#retryLater();
+		if (answer && !answer.end && !this.#isSilent && !subscription.isForgotten && !subscription.has("reader")) this.#loader.retryLater();
 	}
 	#awaitPiece() {
 		const answer = this.#subscription.transcript.current;
@@ -617,37 +673,7 @@ var Watcher = class {
 		const key = JSON.stringify([state, answer?.attempt.hasEnded]);
 		if (key === this.#reported) return;
 		this.#reported = key;
-		this.#report(state);
-	}
-	async #report(state) {
-		this.#cancelCall();
-		const call = new AbortController();
-		this.#call = call;
-		try {
-			await this.#callback(state, call.signal);
-			if (!call.signal.aborted && state?.end !== null) this.#failures = 0;
-		} catch (error) {
-			if (!call.signal.aborted) this.#handleCallError(error);
-		}
-		if (this.#call === call) this.#call = void 0;
-	}
-	#handleCallError(error) {
-		console.error("wingbeat:", `the callback that watches "${this.#subscription.topic}" has failed, and will run again`, error);
-		this.#retryLater();
-	}
-	#retryLater() {
-		clearTimeout(this.#retry);
-		const delay = Math.min(FIRST_RETRY_MS * 2 ** this.#failures, MAX_RETRY_MS) * (1 - Math.random() / 2);
-		this.#failures += 1;
-		this.#retry = setTimeout(() => {
-			this.#reported = void 0;
-			this.update();
-		}, delay);
-	}
-	#cancelCall() {
-		clearTimeout(this.#retry);
-		this.#call?.abort();
-		this.#call = void 0;
+		this.#loader.run((signal) => this.#callback(state, signal), state?.end !== null);
 	}
 };
 export { resumableFetch, watchAnswers };

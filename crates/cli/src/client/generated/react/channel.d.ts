@@ -32,7 +32,8 @@ export type Subscription<Options> = {
 /** @import { Channel, History } from "../wingbeat/channel.js" */
 /** @import { Session } from "./session.js" */
 /**
- * The server's response to a rejected join, or the reason `replaced` or `closed` for a channel that has ended.
+ * The server's response to a rejected join, the reason `replaced` or `closed` for a channel that has ended,
+ * or the reason `load_failed` with the error of `onLoad` as `cause`.
  * @typedef {{reason?: string, [field: string]: any}} TopicError
  */
 /** @typedef {{params?: any, history?: boolean | History, onJoin?: (response: any) => void}} JoinOptions */

@@ -1,4 +1,4 @@
-import type { Events, History, Topic } from "../wingbeat/channel.js";
+import type { Events, History, LoadReason, Topic } from "../wingbeat/channel.js";
 import type { Given } from "../wingbeat/params.js";
 import type { TopicError } from "./channel.js";
 export type TopicOptions<T extends Topic> = {
@@ -7,10 +7,11 @@ export type TopicOptions<T extends Topic> = {
      */
     on?: { [E in keyof Events<T>]?: (payload: Events<T>[E]) => void; };
     /**
-     * Runs whenever the component must load its data: after the first join, after a gap,
-     * and after every rejoin of a topic without history.
+     * Runs whenever the component must load its
+     * data: after the first join, after a gap, and after every rejoin of a topic without history. A rejected promise is
+     * retried as with `channel.onLoad`, and the hook returns an `error` with the reason `load_failed` until a load succeeds.
      */
-    onLoad?: () => void;
+    onLoad?: (reason: LoadReason, signal: AbortSignal) => unknown;
     /**
      * Receives the response of each successful join, such as a
      * room's snapshot.
@@ -26,7 +27,11 @@ export type TopicOptions<T extends Topic> = {
     history?: boolean | History;
 };
 export type PushFunction<T extends Topic> = <E extends keyof T["push"] & string>(event: E, ...rest: undefined extends T["push"][E]["payload"] ? [payload?: T["push"][E]["payload"]] : [payload: T["push"][E]["payload"]]) => Promise<T["push"][E]["ok"]>;
-/** @import { Events, History, Topic } from "../wingbeat/channel.js" */
+export type Failure = {
+    subscription: object;
+    error: TopicError;
+} | null;
+/** @import { Events, History, LoadReason, Topic } from "../wingbeat/channel.js" */
 /** @import { Given } from "../wingbeat/params.js" */
 /** @import { Subscription, TopicError } from "./channel.js" */
 /**
@@ -34,8 +39,9 @@ export type PushFunction<T extends Topic> = <E extends keyof T["push"] & string>
  * @template {Topic} T
  * @typedef {object} TopicOptions
  * @property {{[E in keyof Events<T>]?: (payload: Events<T>[E]) => void}} [on] The handler for each event.
- * @property {() => void} [onLoad] Runs whenever the component must load its data: after the first join, after a gap,
- *   and after every rejoin of a topic without history.
+ * @property {(reason: LoadReason, signal: AbortSignal) => unknown} [onLoad] Runs whenever the component must load its
+ *   data: after the first join, after a gap, and after every rejoin of a topic without history. A rejected promise is
+ *   retried as with `channel.onLoad`, and the hook returns an `error` with the reason `load_failed` until a load succeeds.
  * @property {(response: T["join"]["ok"]) => void} [onJoin] Receives the response of each successful join, such as a
  *   room's snapshot.
  * @property {Given<T["join"]["payload"]>} [params] The join payload. An object is compared by its values.
@@ -50,6 +56,7 @@ export type PushFunction<T extends Topic> = <E extends keyof T["push"] & string>
  *   ...rest: undefined extends T["push"][E]["payload"] ? [payload?: T["push"][E]["payload"]] : [payload: T["push"][E]["payload"]]
  * ) => Promise<T["push"][E]["ok"]>} PushFunction
  */
+/** @typedef {{subscription: object, error: TopicError} | null} Failure */
 /**
  * Joins a topic while the component is mounted.
  *

@@ -1,6 +1,7 @@
 import { Push } from "./push.js";
 import type { Given } from "./params.js";
 export type State = "closed" | "joining" | "joined" | "errored" | "leaving";
+export type LoadReason = "join" | "gap" | "rejoin";
 export type Socket = import("./socket.js").Socket;
 export type Topic = {
     /**
@@ -90,6 +91,7 @@ export type Questions<T extends Topic> = unknown extends T["ask"] ? any : T["ask
 export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [payload: P, timeout?: number];
 /** @import { Given } from "./params.js" */
 /** @typedef {"closed" | "joining" | "joined" | "errored" | "leaving"} State */
+/** @typedef {"join" | "gap" | "rejoin"} LoadReason */
 /** @typedef {import("./socket.js").Socket} Socket */
 /**
  * Describes a topic's messages for TypeScript. With this type, a channel's methods accept only the declared messages.
@@ -303,10 +305,17 @@ export declare class Channel<T extends Topic = any> {
      *
      * The callback doesn't run after a rejoin that recovers all missed messages. If a gap occurs and the topic has
      * neither an `onLoad` nor a `phx_history` callback, the client logs a console warning.
-     * @param {(reason: "join" | "gap" | "rejoin") => void} callback
+     *
+     * If the callback returns a promise that rejects, the client logs the error and runs the callback again with the same
+     * reason, after a growing delay of up to 30 seconds. It doesn't if the error has a 4xx status other than 408 or 429,
+     * in `status`, `statusCode` or `response.status`. After `socket.disconnect()`, a retry waits for the next join.
+     *
+     * A newer load, `off` or the end of the channel cancels the retries, and aborts `signal` if the promise is pending.
+     * Pass `signal` to `fetch`, so that an outdated response can't replace a newer one.
+     * @param {(reason: LoadReason, signal: AbortSignal) => unknown} callback
      * @returns {number} A ref for `off("phx_load", ref)`.
      */
-    onLoad(callback: (reason: "join" | "gap" | "rejoin") => void): number;
+    onLoad(callback: (reason: LoadReason, signal: AbortSignal) => unknown): number;
     /**
      * Runs the callback after you leave or the server closes the channel.
      * @param {(payload: any, ref?: string | null, joinRef?: string | null) => void} callback
