@@ -6,6 +6,7 @@
 
 export { usePresence } from "./react/presence.js";
 export { SocketProvider, useConnectionState, useSocket } from "./react/provider.js";
+export { useSendQueue } from "./react/send_queue.js";
 export { useTopic } from "./react/topic.js";
 
 /** @typedef {import("./react/channel.js").TopicError} TopicError */

@@ -15,7 +15,7 @@ for (const [version, lib] of Object.entries(LIBRARIES)) describe(`React ${versio
 
 function defineTests(lib) {
   const { act, createElement: h, Socket, SocketProvider, StrictMode, useEffect, useLayoutEffect, useState } = lib;
-  const { useConnectionState, usePresence, useSocket, useTopic } = lib;
+  const { useConnectionState, usePresence, useSendQueue, useSocket, useTopic } = lib;
 
   /** Runs an action and the microtasks that follow it. */
   const run = (action) =>
@@ -269,7 +269,7 @@ function defineTests(lib) {
     assert.deepEqual(server.topics, ["board:1"]);
   });
 
-  test("a component in a hidden Activity leaves, and loads when it is shown", { skip: !lib.Activity }, async (t) => {
+  test("a component in a hidden Activity leaves, and catches up when it is shown", { skip: !lib.Activity }, async (t) => {
     const { server, render, note, text } = openPage(t);
     const log = [];
     const children = [h(Listener, { key: 1, topic: "board:1", log }), h(People, { key: 2, topic: "board:1", state: { ticket: 1 } })];
@@ -279,7 +279,87 @@ function defineTests(lib) {
     await note("board:1", 1);
     await render(h(lib.Activity, { mode: "visible" }, children));
     await note("board:1", 2);
-    assert.deepEqual([log, text()], [["load", "load", 2], "ann1"]);
+    assert.deepEqual([log, text()], [["load", 1, 2], "ann1"]);
+  });
+
+  for (const isShared of [false, true]) {
+    const name = `a hidden component ${isShared ? "in a shared topic " : ""}repeats no last message, and loads after a gap`;
+    test(name, { skip: !lib.Activity }, async (t) => {
+      const { server, render, note } = openPage(t);
+      const [log, other] = [[], []];
+      const hidden = h(Listener, { topic: "board:1", log, history: { last: 2 } });
+      const show = (mode) => render([h(lib.Activity, { mode }, hidden), isShared && h(Listener, { topic: "board:1", log: other })]);
+      await note("board:1", 1);
+      for (const [n, mode] of [[2, "visible"], [3, "hidden"], [4, "visible"], [5, "hidden"]]) {
+        await show(mode);
+        await note("board:1", n);
+      }
+      await run(() => server.gap("board:1"));
+      await note("board:1", 6);
+      await show("visible");
+      assert.deepEqual([log, other], [["load", 1, 2, 3, 4, "load", 6], isShared ? ["load", 2, 3, 4, 5, "load", 6] : []]);
+    });
+  }
+
+  test("a component that is hidden during its load loads again", { skip: !lib.Activity }, async (t) => {
+    const { render } = openPage(t);
+    const signals = [];
+    const Board = () => void useTopic("board:1", { onLoad: (_reason, signal) => new Promise(() => signals.push(signal)) });
+    for (const mode of ["visible", "hidden", "visible"]) await render(h(lib.Activity, { mode }, h(Board)));
+    assert.deepEqual(signals.map(({ aborted }) => aborted), [true, false]);
+  });
+
+  test("children keep their state when a user arrives, and lose it when the user goes", async (t) => {
+    const { render, note, text } = openPage(t);
+    const log = [];
+    let edit;
+    function Form() {
+      const [draft, setDraft] = useState("");
+      edit = setDraft;
+      return draft;
+    }
+    const page = [h(Form), h(Listener, { topic: "board:1", log }), h(People, { topic: "board:1", state: { ticket: 1 } })];
+    await render(page, null);
+    await run(() => edit("draft "));
+    await render(page, "ann");
+    await note("board:1", 1);
+    assert.deepEqual([text(), log], ["draft ann1", ["load", 1]]);
+    await render(page, null);
+    await render(page, "bob");
+    assert.equal(text(), "bob1");
+  });
+
+  /** Shows the unsent messages, and puts the result of its hook into `hooks`. */
+  function Sender({ hooks, topic = "live:1", onSent }) {
+    const hook = useSendQueue(topic, "say", { onSent });
+    hooks.push(hook);
+    return `[${hook.unsent.map(({ message }) => message.text)}]`;
+  }
+
+  test("components share a send queue, which continues at the next mount, but not in another topic", async (t) => {
+    const { server, render, text, whileOffline } = openPage(t);
+    // Messages must outlast an unmount even if the storage drops them.
+    const value = { getItem() {}, setItem() {}, removeItem() {} };
+    Object.defineProperty(globalThis, "sessionStorage", { value, configurable: true });
+    const [hooks, sent] = [[], []];
+    const onSent = ({ text }) => sent.push(text);
+    await render([h(Sender, { hooks, onSent }), h(Sender, { hooks })]);
+    await run(() => hooks.at(-1).add({ text: "one" }));
+    await whileOffline(async () => {
+      for (const text of ["two", "three"]) hooks.at(-1).add({ id: text, text });
+      hooks.at(-1).remove("two");
+    });
+    await run(() => server.disconnect());
+    await run(() => hooks.at(-1).add({ text: "four" }));
+    assert.equal(text(), "[four][four]");
+    await render(h(Sender, { hooks, topic: "live:2" }));
+    await whileOffline(() => {});
+    assert.deepEqual([text(), sent], ["[]", ["one", "three"]]);
+    await render(h(Sender, { hooks, onSent }));
+    assert.deepEqual([text(), sent], ["[]", ["one", "three", "four"]]);
+    assert.deepEqual(new Set(server.pushes.map(({ topic, payload }) => `${topic} ${payload.text}`)), new Set(sent.map((text) => `live:1 ${text}`)));
+    await render(h(Sender, { hooks }), null);
+    assert.throws(() => hooks.at(-1).add({ text: "five" }), /expected a user and a topic/);
   });
 
   test("push works while a component unmounts", async (t) => {

@@ -2,7 +2,7 @@
 
 import { createElement } from "react";
 import { Socket } from "wingbeat";
-import { SocketProvider, type TopicError, useConnectionState, usePresence, useTopic } from "wingbeat/react";
+import { SocketProvider, type TopicError, useConnectionState, usePresence, useSendQueue, useTopic } from "wingbeat/react";
 
 interface Board {
   join: { payload: { view: string } };
@@ -28,6 +28,14 @@ export function useBoard(): [Promise<{ version: number }>, TopicError | null, un
   const { users } = usePresence<Board>(null, { state: { ticket: 12 } });
   const labels = users.flatMap(({ id, metas }) => metas.map((meta) => id + meta.name.trim() + meta.phx_state?.ticket.toFixed()));
   return [push("rename", { title: "New" }), error, labels, useConnectionState() === "offline"];
+}
+
+export function useQueue() {
+  const { unsent, add, remove } = useSendQueue<{ text: string }>("chat:1", "say", { onSent: ({ id, text }) => id.trim() + text.trim() });
+  add({ text: "Hello" });
+  // @ts-expect-error: the text is a string
+  add({ text: 1 });
+  return unsent.map(({ message }) => () => remove(message.id));
 }
 
 export function useUntyped(event: string) {

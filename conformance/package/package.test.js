@@ -167,7 +167,7 @@ test("lets a bundler drop what a page does not import, and has one copy of the c
     ['export { cachedToken } from "wingbeat";', [0, 0, 0, 0]],
     ['export { follow } from "wingbeat";', [0, 0, 1, 0]],
     ['export { Socket } from "wingbeat"; export { SocketProvider, useTopic } from "wingbeat/react";', [1, 0, 0, 0]],
-    ['export { Presence, Socket } from "wingbeat"; export * from "wingbeat/react";', [1, 1, 0, 0]],
+    ['export { Presence, Socket } from "wingbeat"; export * from "wingbeat/react";', [1, 1, 0, 1]],
   ]) {
     await writeFile(join(home, "page.js"), code);
     const { stdout } = await run(beside("../node_modules/.bin/rolldown"), ["page.js", "--no-comments"], { cwd: home });

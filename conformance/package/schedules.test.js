@@ -1,5 +1,5 @@
-// Seeded schedules that mount and unmount components in StrictMode, cut the link and change the user. Each component
-// must get each message once and in order, or be told to load. At the end, no join and no timer may be left.
+// Seeded schedules that mount, hide and unmount components in StrictMode, cut the link and change the user. Each
+// component must get each message once and in order, or be told to load. At the end, no join and no timer may be left.
 //
 // REACT_SCHEDULES sets the number of schedules for the fake server, and REACT_SEED the first seed.
 
@@ -33,7 +33,7 @@ function componentsOf({ useEffect, useMemo, usePresence, useState, useTopic }, w
       return () => void world.views.delete(view);
     }, [view]);
     const [heardBy, setHeardBy] = useState(user);
-    check(heardBy === user, `${name} renders a message of ${heardBy} for ${user}`);
+    check(heardBy === null || heardBy === user, `${name} renders a message of ${heardBy} for ${user}`);
 
     const onLoad = () => {
       world.trace.push(`  ${name} loads`);
@@ -93,7 +93,7 @@ function trackTimers(t, folder) {
 }
 
 async function runSchedule(lib, server, lag, timers, seed) {
-  const { createElement: h, Socket, SocketProvider, StrictMode } = lib;
+  const { Activity, createElement: h, Socket, SocketProvider, StrictMode } = lib;
   const random = randomNumbers(seed);
   const choose = (list) => list[random(list.length)];
   const topicOf = (kind, user) => (kind === "inbox" ? `inbox:${seed}:${user}` : `${kind}:${seed}`);
@@ -116,7 +116,11 @@ async function runSchedule(lib, server, lag, timers, seed) {
       sockets.push(new Socket(server.url, { ...options, transport: lag?.wrap(options.transport) ?? options.transport }));
       return sockets.at(-1);
     };
-    const children = Array.from(slots.values(), ({ type, kind, ...props }) => h(type, { ...props, key: props.name, user, topic: topicOf(kind, user) }));
+    const children = Array.from(slots.values(), ({ type, kind, isHidden, ...props }) => {
+      const key = props.name;
+      const child = h(type, { ...props, key, user, topic: topicOf(kind, user) });
+      return Activity ? h(Activity, { key, mode: isHidden ? "hidden" : "visible" }, child) : child;
+    });
     root.render(h(StrictMode, null, h(SocketProvider, { user, createSocket }, children)));
   }
 
@@ -140,6 +144,15 @@ async function runSchedule(lib, server, lag, timers, seed) {
     },
     unmount() {
       slots.delete(random(SLOTS));
+      render();
+    },
+    hideOrShow() {
+      const slot = slots.get(random(SLOTS));
+      if (!slot) return;
+      slot.isHidden = !slot.isHidden;
+      world.trace.push(`  ${slot.name} is ${slot.isHidden ? "hidden" : "shown"}`);
+      // Without a position in a history, a component has to load again.
+      world.breaks += 1;
       render();
     },
     changeTopic() {
@@ -166,7 +179,7 @@ async function runSchedule(lib, server, lag, timers, seed) {
     down: () => lag?.release("down", 1 + random(6)),
     wait: () => pause(lag ? 1 : 5),
   };
-  const weights = { mount: 8, unmount: 3, changeTopic: 2, changeUser: 1, broadcast: 14, cutOrRestore: 2, gap: 1, up: 12, down: 12, wait: 4 };
+  const weights = { mount: 8, unmount: 3, hideOrShow: 8, changeTopic: 2, changeUser: 1, broadcast: 14, cutOrRestore: 2, gap: 1, up: 12, down: 12, wait: 4 };
   const names = Object.entries(weights).flatMap(([name, weight]) => Array(weight).fill(name));
 
   /** Lets all frames pass until `findFault` returns nothing. */
@@ -193,6 +206,7 @@ async function runSchedule(lib, server, lag, timers, seed) {
 
     world.trace.push("settle");
     user ??= USERS[0];
+    for (const slot of slots.values()) slot.isHidden = false;
     server.reconnect();
     lib.flushSync(render);
     for (const topic of topics) await broadcast(topic);

@@ -18,14 +18,10 @@ import { StrictMode } from "react";
 import { createRoot } from "react-dom/client";
 import { Socket } from "wingbeat";
 import { SocketProvider } from "wingbeat/react";
-import { useSendQueue } from "./hook.js";
-function Chat({ user }) {
-  const { unsent, add } = useSendQueue("chat:lobby", user);
-  return <button onClick={() => add({ text: user })}>{user}: {unsent.length} unsent</button>;
-}
+import { Wave } from "./Wave.jsx";
 const root = createRoot(document.querySelector("main"));
 globalThis.show = (user) => root.render(
-  <StrictMode><SocketProvider user={user} createSocket={() => new Socket("/socket")}><Chat user={user} /></SocketProvider></StrictMode>,
+  <StrictMode><SocketProvider user={user} createSocket={() => new Socket("/socket")}><p>{user}</p><Wave /></SocketProvider></StrictMode>,
 );
 `;
 
@@ -101,7 +97,7 @@ test("over HTTP, each attempt names its user, so that the backend can reject ano
 });
 
 test("the hook works in StrictMode, and keeps each user's messages apart", limit, async (t) => {
-  const home = await createApplication([["hook.js", block("send-queue.md", "useSendQueue")], ["main.jsx", REACT_MAIN]]);
+  const home = await createApplication([["Wave.jsx", block("send-queue.md", "useSendQueue")], ["main.jsx", REACT_MAIN]]);
   t.after(() => rm(dirname(home), { recursive: true }));
   // Only the development build of React runs effects twice.
   const define = { "process.env.NODE_ENV": '"development"' };
@@ -111,17 +107,19 @@ test("the hook works in StrictMode, and keeps each user's messages apart", limit
   await page.addScriptTag({ type: "module", content: bundle.code });
   await page.waitForFunction("globalThis.show");
 
+  const button = (user, count) => page.locator(`p:text-is("${user}") + button`).getByText(`(${count} unsent)`);
   await page.evaluate("show('ann')");
-  await page.getByText("ann: 0 unsent").click();
+  await button("ann", 0).click();
   await attempt(0);
   await page.evaluate("show('bob')");
-  await page.getByText("bob: 0 unsent").click();
+  await button("bob", 0).click();
   (await attempt(1)).reply("ok");
-  await page.getByText("bob: 0 unsent").waitFor();
+  await button("bob", 0).waitFor();
   await page.evaluate("show('ann')");
-  await page.getByText("ann: 1 unsent").waitFor();
+  await button("ann", 1).waitFor();
   (await attempt(2)).reply("ok");
-  await page.getByText("ann: 0 unsent").waitFor();
-  assert.deepEqual(said.map(({ payload }) => payload.text), ["ann", "bob", "ann"]);
+  await button("ann", 0).waitFor();
+  assert.equal(said.length, 3);
+  assert.notEqual(said[1].payload.id, said[0].payload.id);
   assert.deepEqual(said[2].payload, said[0].payload);
 });

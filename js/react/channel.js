@@ -24,6 +24,9 @@ import { useInsertionEffect, useMemo } from "react";
  * @property {Options} options those of the latest render that had this subscription
  * @property {boolean} isCurrent becomes false as soon as React commits a change, which may be long before effects run
  * @property {Channel} [channel]
+ * @property {boolean | History} [position] where the component's state stands in the history, while its effects are
+ *   disconnected, as in a hidden `<Activity>`
+ * @property {boolean} [needsLoad] whether the latest call of `onLoad` has not succeeded
  */
 
 /**
@@ -59,12 +62,13 @@ export function useSubscription(topic, options) {
  * @param {(error: TopicError | null) => void} setError
  */
 export function join(session, subscriptionOf, setError) {
-  const { topic, paramsText, hasToken, options } = subscriptionOf();
+  const { topic, paramsText, hasToken, options, position } = subscriptionOf();
   const latestParams = (/** @type {boolean[]} */ ...skipCache) => {
     const { params } = subscriptionOf().options;
     return typeof params === "function" ? params(...skipCache) : params;
   };
-  const channel = session.socket().channel(String(topic), hasToken ? latestParams : options.params, { history: options.history });
+  const history = position ?? options.history;
+  const channel = session.socket().channel(String(topic), hasToken ? latestParams : options.params, { history });
   session.finishLeaves(channel.topic, paramsText);
   let isWanted = true;
   const report = (/** @type {TopicError | null} */ error) => isWanted && setError(error);

@@ -55,7 +55,7 @@ export function usePresence(topic, { state, params } = {}) {
   const stateText = JSON.stringify(state);
   useEffect(() => {
     list.current?.setState(subscription, stateText && JSON.parse(stateText));
-  }, [subscription, stateText]);
+  }, [session, subscription, stateText]);
 
   return latest?.subscription === subscription ? latest.snapshot : NOBODY;
 }

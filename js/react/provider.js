@@ -29,8 +29,8 @@ const SessionContext = /* @__PURE__ */ createContext(/** @type {Session | null |
  * </SocketProvider>
  * ```
  *
- * When `user` changes, the provider replaces the socket and remounts its children, so that one user's state never
- * reaches the next.
+ * When a user logs out or is replaced, the provider discards the socket and remounts its children, so that one user's
+ * state never reaches the next. When a user arrives after `null` or `undefined`, the children keep their state.
  * @param {SocketProviderProps} props
  * @returns {ReactElement}
  */
@@ -40,12 +40,16 @@ export function SocketProvider(props) {
   if (!("user" in props) || (user !== null && typeof user !== "string" && typeof user !== "number")) {
     throw new TypeError(`expected an ID or null as the user of SocketProvider, found ${typeof props.user}`);
   }
-  return createElement(Login, { ...props, user, key: user === null ? "nobody" : `user ${user}` });
+  const id = user === null ? undefined : String(user);
+  const createSession = () => (id === undefined ? null : new Session(id, props.createSocket));
+  const [{ session, key }, setLogin] = useState(() => ({ session: createSession(), key: 0 }));
+  // React discards the result of this render, and repeats it with the new state before it renders any child.
+  if (session?.user !== id) setLogin({ session: createSession(), key: session ? key + 1 : key });
+  return createElement(Login, { session, key }, props.children);
 }
 
-/** @param {SocketProviderProps} props */
-function Login({ user, createSocket, children }) {
-  const [session] = useState(() => (user === null ? null : new Session(createSocket)));
+/** @param {{session: Session | null, children?: ReactNode}} props */
+function Login({ session, children }) {
   useEffect(() => session?.connect(), [session]);
   return createElement(SessionContext.Provider, { value: session }, children);
 }

@@ -2,6 +2,7 @@
 
 /** @import { Channel, Socket } from "../wingbeat.js" */
 /** @import { PresenceList } from "./presence_list.js" */
+/** @import { SharedQueue } from "./shared_queue.js" */
 
 /**
  * `connecting` lasts until the first attempt ends. After a failed attempt or a lost connection, the state is `offline`
@@ -12,6 +13,8 @@
 export class Session {
   /** @type {Map<unknown, PresenceList>} */
   presenceLists = new Map();
+  /** @type {Map<string, SharedQueue>} by their key in the storage */
+  queues = new Map();
   /** @type {Map<Channel, string | undefined>} the channels that are about to leave, with the text of their params */
   #leaving = new Map();
   /** @type {Socket | undefined} */
@@ -22,8 +25,9 @@ export class Session {
   /** @type {ConnectionState} */
   #state = "connecting";
 
-  /** @param {() => Socket} createSocket */
-  constructor(createSocket) {
+  /** @param {string} user @param {() => Socket} createSocket */
+  constructor(user, createSocket) {
+    this.user = user;
     this.#createSocket = createSocket;
   }
 

@@ -47,6 +47,9 @@ import { useSession } from "./provider.js";
  * The hook leaves and rejoins when the topic or the values in `params` or `history` change, except for a new `token` in
  * `params`. `push` changes only then. If one render replaces a component with another that uses the same topic and
  * params, as in a route change, the user stays in the topic, unless `params` is a function.
+ *
+ * A component that `<Activity>` hides leaves the topic. When it's shown again, it continues from its position in the
+ * topic's history, as after a reconnect.
  * @template {Topic} [T=any]
  * @param {string | null | undefined} topic If this is `null` or `undefined`, the hook joins nothing.
  * @param {TopicOptions<NoInfer<T>>} [options]
@@ -61,7 +64,11 @@ export function useTopic(topic, options = {}) {
     if (!session || !subscription.topic) return undefined;
     const { channel, leave } = join(session, () => subscription, (error) => setFailure(error && { subscription, error }));
     subscription.channel = channel;
-    return leave;
+    return () => {
+      // The component may keep its state. Without its data, it must start over, because only that brings a load.
+      subscription.position = subscription.needsLoad ? undefined : channel.history;
+      leave();
+    };
   }, [session, subscription]);
 
   const eventsText = JSON.stringify(Object.keys(options.on ?? {}));
@@ -78,7 +85,7 @@ export function useTopic(topic, options = {}) {
     return () => {
       for (const [index, event] of events.entries()) channel.off(event, refs[index]);
     };
-  }, [subscription, eventsText]);
+  }, [session, subscription, eventsText]);
 
   // Add no callback unless the component has one, because the client logs a gap that no callback gets.
   const loadsData = Boolean(options.onLoad);
@@ -88,7 +95,7 @@ export function useTopic(topic, options = {}) {
     const report = (/** @type {TopicError | null} */ error) => setLoadFailure(error && { subscription, error });
     const ref = channel.onLoad((reason, signal) => load(subscription, reason, signal, report));
     return () => channel.off("phx_load", ref);
-  }, [subscription, loadsData]);
+  }, [session, subscription, loadsData]);
 
   const push = useCallback(
     (/** @type {string} */ event, /** @type {unknown} */ payload) => {
@@ -113,8 +120,11 @@ export function useTopic(topic, options = {}) {
  * @param {(error: TopicError | null) => void} report
  */
 function load(subscription, reason, signal, report) {
+  subscription.needsLoad = true;
   const handleSuccess = () => {
-    if (!signal.aborted) report(null);
+    if (signal.aborted) return;
+    subscription.needsLoad = false;
+    report(null);
   };
   const handleError = (/** @type {unknown} */ cause) => {
     if (!signal.aborted) report({ reason: "load_failed", cause });

@@ -361,3 +361,15 @@ test("a disconnect during a repeated join sends the held pushes first, and leave
   mock.timers.tick(600_000);
   assert.equal(start.mock.callCount(), 0);
 });
+
+test("a latecomer resumes from its saved position, whatever the heartbeat before its join says", () => {
+  const socket = connected();
+  mount(socket);
+  accept("new", 5);
+  const { log } = mount(socket, {}, { history: { at: "@a.3.0" } });
+  latest().reply("ok", { at: "@a.5.0" });
+  assert.equal(joins().at(-1)[4].phx_history.at, "@a.3.0");
+  accept("recovered", 3, 2);
+  for (const n of [4, 5]) sayStored(n);
+  assert.deepEqual(log, ["ok", 4, 5]);
+});

@@ -130,7 +130,10 @@ export class Joins {
   handlePosition(at) {
     for (const join of this._all.values()) {
       if (join.state !== "joined") continue;
-      for (const { cursor } of join.members.all) cursor.handleHeartbeat(at);
+      for (const { cursor, stage } of join.members.all) {
+        // A latecomer's saved position must stay, because it hasn't got the messages since then.
+        if (stage === "joined") cursor.handleHeartbeat(at);
+      }
     }
   }
 

@@ -3117,7 +3117,7 @@ var Joins = class {
 	handlePosition(at) {
 		for (const join of this._all.values()) {
 			if (join.state !== "joined") continue;
-			for (const { cursor } of join.members.all) cursor.handleHeartbeat(at);
+			for (const { cursor, stage } of join.members.all) if (stage === "joined") cursor.handleHeartbeat(at);
 		}
 	}
 	handleExpiring(payload) {

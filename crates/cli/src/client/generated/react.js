@@ -1,7 +1,7 @@
 // @ts-nocheck: generated from react.js; the types are in react.d.ts
 "use client";
 import { createContext, createElement, useCallback, useContext, useEffect, useInsertionEffect, useMemo, useRef, useState, useSyncExternalStore } from "react";
-import { Presence } from "./wingbeat.js";
+import { Presence, SendQueue } from "./wingbeat.js";
 // react/channel.js
 function useSubscription(topic, options) {
 	if (typeof (topic ?? "") !== "string") throw new TypeError(`expected a string or null as the topic, found ${typeof topic}`);
@@ -33,12 +33,13 @@ function useSubscription(topic, options) {
 	return subscription;
 }
 function join(session, subscriptionOf, setError) {
-	const { topic, paramsText, hasToken, options } = subscriptionOf();
+	const { topic, paramsText, hasToken, options, position } = subscriptionOf();
 	const latestParams = (...skipCache) => {
 		const { params } = subscriptionOf().options;
 		return typeof params === "function" ? params(...skipCache) : params;
 	};
-	const channel = session.socket().channel(String(topic), hasToken ? latestParams : options.params, { history: options.history });
+	const history = position ?? options.history;
+	const channel = session.socket().channel(String(topic), hasToken ? latestParams : options.params, { history });
 	session.finishLeaves(channel.topic, paramsText);
 	let isWanted = true;
 	const report = (error) => isWanted && setError(error);
@@ -132,12 +133,14 @@ function keyOf(reader) {
 // react/session.js
 var Session = class {
 	presenceLists = new Map();
+	queues = new Map();
 	#leaving = new Map();
 	#socket;
 	#listeners = new Set();
 	#createSocket;
 	#state = "connecting";
-	constructor(createSocket) {
+	constructor(user, createSocket) {
+		this.user = user;
 		this.#createSocket = createSocket;
 	}
 	socket() {
@@ -185,14 +188,22 @@ const SessionContext = createContext(void 0);
 function SocketProvider(props) {
 	const user = props.user ?? null;
 	if (!("user" in props) || user !== null && typeof user !== "string" && typeof user !== "number") throw new TypeError(`expected an ID or null as the user of SocketProvider, found ${typeof props.user}`);
-	return createElement(Login, {
-		...props,
-		user,
-		key: user === null ? "nobody" : `user ${user}`
+	const id = user === null ? void 0 : String(user);
+	const createSession = () => id === void 0 ? null : new Session(id, props.createSocket);
+	const [{ session, key }, setLogin] = useState(() => ({
+		session: createSession(),
+		key: 0
+	}));
+	if (session?.user !== id) setLogin({
+		session: createSession(),
+		key: session ? key + 1 : key
 	});
+	return createElement(Login, {
+		session,
+		key
+	}, props.children);
 }
-function Login({ user, createSocket, children }) {
-	const [session] = useState(() => user === null ? null : new Session(createSocket));
+function Login({ session, children }) {
 	useEffect(() => session?.connect(), [session]);
 	return createElement(SessionContext.Provider, { value: session }, children);
 }
@@ -229,8 +240,119 @@ function usePresence(topic, { state, params } = {}) {
 	const stateText = JSON.stringify(state);
 	useEffect(() => {
 		list.current?.setState(subscription, stateText && JSON.parse(stateText));
-	}, [subscription, stateText]);
+	}, [
+		session,
+		subscription,
+		stateText
+	]);
 	return latest?.subscription === subscription ? latest.snapshot : NOBODY;
+}
+// react/shared_queue.js
+const NOTHING = [];
+var SharedQueue = class SharedQueue {
+	#senders = new Map();
+	#running;
+	#waiting = [];
+	#session;
+	#key;
+	#event;
+	static of(session, topic, event) {
+		const key = `unsent:${JSON.stringify([
+			session.user,
+			topic,
+			event
+		])}`;
+		return session.queues.get(key) ?? new SharedQueue(session, key, event);
+	}
+	constructor(session, key, event) {
+		this.#session = session;
+		this.#key = key;
+		this.#event = event;
+		session.queues.set(key, this);
+	}
+	subscribe(sender, notify) {
+		this.#senders.set(sender, notify);
+		const { unsent } = this.#running?.queue ?? this.#start(sender);
+		notify(unsent);
+		return () => {
+			this.#senders.delete(sender);
+			if (this.#senders.size === 0) this.#stop();
+		};
+	}
+	add(fields) {
+		if (this.#running) this.#running.queue.add(fields);
+		else this.#waiting.push(fields);
+	}
+	remove(id) {
+		this.#running?.queue.remove(id);
+	}
+	#start(first) {
+		const { channel, leave } = join(this.#session, () => this.#senders.keys().next().value ?? first, () => {});
+		const queue = new SendQueue((message) => channel.push(this.#event, message), {
+			storageKey: this.#key,
+			onChange: (unsent) => {
+				for (const notify of this.#senders.values()) notify(unsent);
+			},
+			onSent: (message, reply) => {
+				for (const sender of this.#senders.keys()) latest(sender)?.onSent?.(message, reply);
+			}
+		});
+		this.#running = {
+			queue,
+			leave
+		};
+		for (const fields of this.#waiting.splice(0)) queue.add(fields);
+		return queue;
+	}
+	#stop() {
+		if (!this.#running) return;
+		const { queue, leave } = this.#running;
+		this.#running = void 0;
+		queue.stop();
+		leave();
+		this.#waiting = queue.unsent.filter(({ status }) => status !== "rejected").map(({ message }) => message);
+		if (this.#waiting.length === 0) this.#session.queues.delete(this.#key);
+	}
+};
+// react/send_queue.js
+function useSendQueue(topic, event, options = {}) {
+	if (typeof event !== "string") throw new TypeError(`expected a string as the event, found ${typeof event}`);
+	const subscription = useSubscription(topic, {
+		...options,
+		history: false
+	});
+	const session = useSession();
+	const actions = useMemo(() => {
+		const queue = () => {
+			if (!session || !subscription.topic) throw new Error("expected a user and a topic before useSendQueue is used to send");
+			return SharedQueue.of(session, subscription.topic, event);
+		};
+		return {
+			add: (fields) => queue().add(fields),
+			remove: (id) => queue().remove(id)
+		};
+	}, [
+		session,
+		subscription,
+		event
+	]);
+	const [latest, setLatest] = useState(null);
+	useEffect(() => {
+		if (!session || !subscription.topic) return void 0;
+		return SharedQueue.of(session, subscription.topic, event).subscribe(subscription, (unsent) => setLatest(unsent.length > 0 ? {
+			actions,
+			unsent
+		} : null));
+	}, [
+		session,
+		subscription,
+		event,
+		actions
+	]);
+	return {
+		unsent: latest?.actions === actions ? latest.unsent : NOTHING,
+		...actions
+	};
 }
 // react/topic.js
 function useTopic(topic, options = {}) {
@@ -245,7 +367,10 @@ function useTopic(topic, options = {}) {
 			error
 		}));
 		subscription.channel = channel;
-		return leave;
+		return () => {
+			subscription.position = subscription.needsLoad ? void 0 : channel.history;
+			leave();
+		};
 	}, [session, subscription]);
 	const eventsText = JSON.stringify(Object.keys(options.on ?? {}));
 	useEffect(() => {
@@ -259,7 +384,11 @@ function useTopic(topic, options = {}) {
 		return () => {
 			for (const [index, event] of events.entries()) channel.off(event, refs[index]);
 		};
-	}, [subscription, eventsText]);
+	}, [
+		session,
+		subscription,
+		eventsText
+	]);
 	const loadsData = Boolean(options.onLoad);
 	useEffect(() => {
 		const { channel } = subscription;
@@ -270,7 +399,11 @@ function useTopic(topic, options = {}) {
 		});
 		const ref = channel.onLoad((reason, signal) => load(subscription, reason, signal, report));
 		return () => channel.off("phx_load", ref);
-	}, [subscription, loadsData]);
+	}, [
+		session,
+		subscription,
+		loadsData
+	]);
 	return {
 		push: useCallback((event, payload) => {
 			const sent = send(subscription, event, payload);
@@ -290,8 +423,11 @@ function useTopic(topic, options = {}) {
 	};
 }
 function load(subscription, reason, signal, report) {
+	subscription.needsLoad = true;
 	const handleSuccess = () => {
-		if (!signal.aborted) report(null);
+		if (signal.aborted) return;
+		subscription.needsLoad = false;
+		report(null);
 	};
 	const handleError = (cause) => {
 		if (!signal.aborted) report({
@@ -318,4 +454,4 @@ function lazily(start) {
 		"finally"
 	].map((method) => [method, forward(method)]));
 }
-export { SocketProvider, useConnectionState, usePresence, useSocket, useTopic };
+export { SocketProvider, useConnectionState, usePresence, useSendQueue, useSocket, useTopic };

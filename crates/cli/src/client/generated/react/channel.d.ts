@@ -28,6 +28,15 @@ export type Subscription<Options> = {
      */
     isCurrent: boolean;
     channel?: Channel;
+    /**
+     * where the component's state stands in the history, while its effects are
+     * disconnected, as in a hidden `<Activity>`
+     */
+    position?: boolean | History;
+    /**
+     * whether the latest call of `onLoad` has not succeeded
+     */
+    needsLoad?: boolean;
 };
 /** @import { Channel, History } from "../wingbeat/channel.js" */
 /** @import { Session } from "./session.js" */
@@ -48,6 +57,9 @@ export type Subscription<Options> = {
  * @property {Options} options those of the latest render that had this subscription
  * @property {boolean} isCurrent becomes false as soon as React commits a change, which may be long before effects run
  * @property {Channel} [channel]
+ * @property {boolean | History} [position] where the component's state stands in the history, while its effects are
+ *   disconnected, as in a hidden `<Activity>`
+ * @property {boolean} [needsLoad] whether the latest call of `onLoad` has not succeeded
  */
 /**
  * @template {JoinOptions} Options

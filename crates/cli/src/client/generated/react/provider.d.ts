@@ -23,8 +23,8 @@ export type SocketProviderProps = {
  * </SocketProvider>
  * ```
  *
- * When `user` changes, the provider replaces the socket and remounts its children, so that one user's state never
- * reaches the next.
+ * When a user logs out or is replaced, the provider discards the socket and remounts its children, so that one user's
+ * state never reaches the next. When a user arrives after `null` or `undefined`, the children keep their state.
  * @param {SocketProviderProps} props
  * @returns {ReactElement}
  */

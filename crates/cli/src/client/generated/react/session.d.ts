@@ -1,8 +1,10 @@
 import type { Channel, Socket } from "../wingbeat.js";
 import type { PresenceList } from "./presence_list.js";
+import type { SharedQueue } from "./shared_queue.js";
 export type ConnectionState = "connecting" | "open" | "offline";
 /** @import { Channel, Socket } from "../wingbeat.js" */
 /** @import { PresenceList } from "./presence_list.js" */
+/** @import { SharedQueue } from "./shared_queue.js" */
 /**
  * `connecting` lasts until the first attempt ends. After a failed attempt or a lost connection, the state is `offline`
  * until a connection opens. It is also `offline` without a user.
@@ -10,10 +12,13 @@ export type ConnectionState = "connecting" | "open" | "offline";
  */
 export declare class Session {
     #private;
+    user: string;
     /** @type {Map<unknown, PresenceList>} */
     presenceLists: Map<unknown, PresenceList>;
-    /** @param {() => Socket} createSocket */
-    constructor(createSocket: () => Socket);
+    /** @type {Map<string, SharedQueue>} by their key in the storage */
+    queues: Map<string, SharedQueue>;
+    /** @param {string} user @param {() => Socket} createSocket */
+    constructor(user: string, createSocket: () => Socket);
     /** Creates the socket at the first call, because the application's function may not work while a server renders. */
     socket(): Socket<any>;
     /** Returns a function that disconnects. */

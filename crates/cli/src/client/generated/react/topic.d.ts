@@ -69,6 +69,9 @@ export type Failure = {
  * The hook leaves and rejoins when the topic or the values in `params` or `history` change, except for a new `token` in
  * `params`. `push` changes only then. If one render replaces a component with another that uses the same topic and
  * params, as in a route change, the user stays in the topic, unless `params` is a function.
+ *
+ * A component that `<Activity>` hides leaves the topic. When it's shown again, it continues from its position in the
+ * topic's history, as after a reconnect.
  * @template {Topic} [T=any]
  * @param {string | null | undefined} topic If this is `null` or `undefined`, the hook joins nothing.
  * @param {TopicOptions<NoInfer<T>>} [options]
