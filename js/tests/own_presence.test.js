@@ -99,3 +99,61 @@ test("the next user does not inherit the state", async () => {
   await reply();
   assert.deepEqual([latest().sent[0].slice(3), states()], [["phx_join", {}], []]);
 });
+
+test("a state that is cleared while a join carries it is cleared on the server", async () => {
+  const socket = connected();
+  const channel = joined(socket);
+  for (const state of ["a", null]) {
+    channel.setPresence(state);
+    await reply();
+  }
+  socket.channel("room:1").join();
+  channel.setPresence("b");
+  await reply();
+  assert.deepEqual(latest().sent.at(-1).slice(3), ["phx_join", { phx_presence: { state: "b" } }]);
+  channel.setPresence(null);
+  await reply();
+  assert.deepEqual(states(), ["a", null, null]);
+});
+
+test("a state that has timed out is sent again, if the server knows the event", async () => {
+  const channel = joined(connected());
+  for (const state of ["ignored", "a", "b"]) {
+    channel.setPresence(state);
+    await settled();
+    if (state === "a") latest().reply();
+    else mock.timers.tick(10_000);
+    await settled();
+  }
+  assert.deepEqual(states(), ["ignored", "a", "b", "b"]);
+});
+
+test("a renewal of the socket's token repeats the state, even if its rejection is still on its way", async () => {
+  const socket = connected({ authToken: () => "token" });
+  const channel = joined(socket);
+  channel.setPresence("a");
+  await settled();
+  const [joinRef, ref] = latest().sent.at(-1);
+  socket.reauth();
+  await reply();
+  latest().say(joinRef, ref, "room:1", "phx_reply", { status: "error", response: { right: "send" } });
+  await reply();
+  assert.deepEqual(states(), ["a", "a"]);
+  channel.setPresence(null);
+  await reply();
+  socket.reauth();
+  await reply();
+  assert.deepEqual(states(), ["a", "a", null]);
+});
+
+test("a renewal of the topic's token repeats the state", async () => {
+  let tokens = 0;
+  const channel = connected().channel("room:1", () => ({ token: `token ${++tokens}` }));
+  channel.setPresence("a");
+  channel.join();
+  await reply();
+  await reply();
+  latest().say(null, null, "phoenix", "phx_channel_expiring", { topic: "room:1", expires_in_ms: 5000 });
+  await reply();
+  assert.deepEqual(latest().events, ["phx_join", "phx_presence", "reauth", "phx_presence"]);
+});

@@ -463,7 +463,7 @@ export class Socket {
       reportFailure: (cause) => this._report("reauth_error", cause),
       hasWaitingJoins: () => this.joins.all().some((join) => join.token.isWaiting()),
       resumeJoins: (isRenewed, endsPauses) => {
-        for (const join of this.joins.all()) join.token.handleSocketRenewal(isRenewed, endsPauses);
+        for (const join of this.joins.all()) join.handleSocketRenewal(isRenewed, endsPauses);
       },
     };
   }

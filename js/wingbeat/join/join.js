@@ -187,7 +187,10 @@ export class Join {
   /** @param {unknown} payload fresh params @param {(answer: Answer) => void} handleAnswer */
   sendReauth(payload, handleAnswer) {
     const push = this._createPush("reauth", payload).whenAnswered((answer) => {
-      if (answer.status === "ok") this.payload = payload;
+      if (answer.status === "ok") {
+        this.payload = payload;
+        this.presence.handleAccepted();
+      }
       handleAnswer(answer);
     });
     // The server's channel that has asked for the token is about to end, and the next one may have the old token.
@@ -263,6 +266,12 @@ export class Join {
       this.token.handleConnectionLoss();
     }
     if (this.state !== "closed" && this.state !== "errored") this.members.trigger("phx_error", reason);
+  }
+
+  /** @param {boolean} isRenewed whether the server has accepted the socket's new token @param {boolean} endsPause */
+  handleSocketRenewal(isRenewed, endsPause) {
+    if (isRenewed) this.presence.handleAccepted();
+    this.token.handleSocketRenewal(isRenewed, endsPause);
   }
 
   /** Called when a channel gets `phx_error`. */
@@ -366,7 +375,7 @@ export class Join {
   _sendRequest(isRepeated) {
     const request = /** @type {Push} */ (this._request);
     this._history = this.members.takeRequest(isRepeated);
-    const fields = { ...(this._history && { phx_history: this._history }), ...this.presence.joinFields() };
+    const fields = { ...(this._history && { phx_history: this._history }), ...this.presence.takeJoinFields() };
     request.payload = Object.keys(fields).length ? { ...sendable(this.payload), ...fields } : (this.payload ?? {});
     request.send();
     for (const { joinPush } of this.members.all) joinPush.ref = request.ref;
@@ -382,7 +391,7 @@ export class Join {
     this._rejoinTimer.handleSuccess();
     this.questions.clear();
     this.outbox.flush();
-    this.presence.handleJoined();
+    this.presence.handleAccepted();
     for (const push of unanswered) push.giveUp();
     announce();
   }

@@ -26,6 +26,8 @@ export class OwnPresence {
   _paidUntil = 0;
   /** Whether the server has accepted a state, and so knows this extension of the protocol. */
   _isSupported = false;
+  /** Counts the events that may have changed the server's state, after which the answer to an earlier push proves nothing. */
+  _doubts = 0;
 
   /** @param {Pick<Join, "topic" | "canPush" | "holdsPushes" | "sendOwn">} join */
   constructor(join) {
@@ -46,13 +48,17 @@ export class OwnPresence {
   }
 
   /** The fields for the payload of a join, with which other users see no moment without the state. */
-  joinFields() {
+  takeJoinFields() {
     const json = this._wanted();
-    return this._isSupported && json !== NO_STATE ? { phx_presence: { state: JSON.parse(json) } } : undefined;
+    if (!this._isSupported || json === NO_STATE) return undefined;
+    // The server may get this state even if the page clears it before the reply.
+    this._handleDoubt();
+    return { phx_presence: { state: JSON.parse(json) } };
   }
 
-  handleJoined() {
-    if (this._answered !== NO_STATE) this._answered = undefined;
+  /** Called after a join or a token renewal. Either may have dropped the state, or have brought the permission to set it. */
+  handleAccepted() {
+    if (this._answered !== NO_STATE) this._handleDoubt();
     this.sync();
   }
 
@@ -77,6 +83,11 @@ export class OwnPresence {
     this._sendAfter(Math.min(this._paidUntil - Date.now() - BURST * INTERVAL_MS, INTERVAL_MS));
   }
 
+  _handleDoubt() {
+    this._answered = undefined;
+    this._doubts += 1;
+  }
+
   _wanted() {
     return [...this._states.values()].at(-1) ?? NO_STATE;
   }
@@ -97,20 +108,22 @@ export class OwnPresence {
     this._stage = "idle";
     if (!this._isDue()) return;
     const json = this._wanted();
+    const doubts = this._doubts;
     this._stage = "sent";
     this._answered = undefined;
     this._paidUntil = Math.max(this._paidUntil, Date.now()) + INTERVAL_MS;
-    this._join.sendOwn("phx_presence", { state: JSON.parse(json) }, (answer) => this._handleAnswer(json, answer));
+    this._join.sendOwn("phx_presence", { state: JSON.parse(json) }, (answer) => this._handleAnswer(json, doubts, answer));
   }
 
-  /** @param {string} json the state that was sent @param {Answer} answer */
-  _handleAnswer(json, { status, response }) {
+  /** @param {string} json the state that was sent @param {number} doubts their count at that time @param {Answer} answer */
+  _handleAnswer(json, doubts, { status, response }) {
     this._stage = "idle";
     if (status === "error" && response?.retry_after_ms >= 0) return this._sendAfter(Math.max(response.retry_after_ms, INTERVAL_MS));
     if (status === "ok") this._isSupported = true;
     if (status === "error") this._warn(response);
-    // A server that has ignored the push would also ignore its repetition. After a lost join, the next one repeats it.
-    if (response?.reason !== "no_reply") this._answered = json;
+    // A server that doesn't know the event would also ignore its repetition. After a lost join, the next one repeats it.
+    const mayBeLost = status === "timeout" && (this._isSupported || response?.reason === "no_reply");
+    if (!mayBeLost && doubts === this._doubts) this._answered = json;
     this.sync();
   }
 

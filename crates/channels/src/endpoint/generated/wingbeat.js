@@ -2504,6 +2504,7 @@ var OwnPresence = class {
 	_timer;
 	_paidUntil = 0;
 	_isSupported = false;
+	_doubts = 0;
 	constructor(join) {
 		this._join = join;
 	}
@@ -2516,12 +2517,14 @@ var OwnPresence = class {
 	moveTo(other) {
 		for (const [id, json] of this._states) other.set(id, JSON.parse(json));
 	}
-	joinFields() {
+	takeJoinFields() {
 		const json = this._wanted();
-		return this._isSupported && json !== NO_STATE ? { phx_presence: { state: JSON.parse(json) } } : void 0;
+		if (!this._isSupported || json === NO_STATE) return void 0;
+		this._handleDoubt();
+		return { phx_presence: { state: JSON.parse(json) } };
 	}
-	handleJoined() {
-		if (this._answered !== NO_STATE) this._answered = void 0;
+	handleAccepted() {
+		if (this._answered !== NO_STATE) this._handleDoubt();
 		this.sync();
 	}
 	handleCrash() {
@@ -2539,6 +2542,10 @@ var OwnPresence = class {
 		if (this._stage !== "idle" || !this._isDue()) return;
 		this._sendAfter(Math.min(this._paidUntil - Date.now() - 1250, INTERVAL_MS$1));
 	}
+	_handleDoubt() {
+		this._answered = void 0;
+		this._doubts += 1;
+	}
 	_wanted() {
 		return [...this._states.values()].at(-1) ?? NO_STATE;
 	}
@@ -2555,17 +2562,18 @@ var OwnPresence = class {
 		this._stage = "idle";
 		if (!this._isDue()) return;
 		const json = this._wanted();
+		const doubts = this._doubts;
 		this._stage = "sent";
 		this._answered = void 0;
 		this._paidUntil = Math.max(this._paidUntil, Date.now()) + INTERVAL_MS$1;
-		this._join.sendOwn("phx_presence", { state: JSON.parse(json) }, (answer) => this._handleAnswer(json, answer));
+		this._join.sendOwn("phx_presence", { state: JSON.parse(json) }, (answer) => this._handleAnswer(json, doubts, answer));
 	}
-	_handleAnswer(json, { status, response }) {
+	_handleAnswer(json, doubts, { status, response }) {
 		this._stage = "idle";
 		if (status === "error" && response?.retry_after_ms >= 0) return this._sendAfter(Math.max(response.retry_after_ms, INTERVAL_MS$1));
 		if (status === "ok") this._isSupported = true;
 		if (status === "error") this._warn(response);
-		if (response?.reason !== "no_reply") this._answered = json;
+		if (!(status === "timeout" && (this._isSupported || response?.reason === "no_reply")) && doubts === this._doubts) this._answered = json;
 		this.sync();
 	}
 	_warn(response) {
@@ -2845,7 +2853,10 @@ var Join = class {
 	}
 	sendReauth(payload, handleAnswer) {
 		const push = this._createPush("reauth", payload).whenAnswered((answer) => {
-			if (answer.status === "ok") this.payload = payload;
+			if (answer.status === "ok") {
+				this.payload = payload;
+				this.presence.handleAccepted();
+			}
 			handleAnswer(answer);
 		});
 		if (this._repetition.isJoining()) this.outbox.buffer(push);
@@ -2904,6 +2915,10 @@ var Join = class {
 			this.token.handleConnectionLoss();
 		}
 		if (this.state !== "closed" && this.state !== "errored") this.members.trigger("phx_error", reason);
+	}
+	handleSocketRenewal(isRenewed, endsPause) {
+		if (isRenewed) this.presence.handleAccepted();
+		this.token.handleSocketRenewal(isRenewed, endsPause);
 	}
 	handleError() {
 		const request = this._request;
@@ -2991,7 +3006,7 @@ var Join = class {
 		this._history = this.members.takeRequest(isRepeated);
 		const fields = {
 			...this._history && { phx_history: this._history },
-			...this.presence.joinFields()
+			...this.presence.takeJoinFields()
 		};
 		request.payload = Object.keys(fields).length ? {
 			...sendable(this.payload),
@@ -3009,7 +3024,7 @@ var Join = class {
 		this._rejoinTimer.handleSuccess();
 		this.questions.clear();
 		this.outbox.flush();
-		this.presence.handleJoined();
+		this.presence.handleAccepted();
 		for (const push of unanswered) push.giveUp();
 		announce();
 	}
@@ -3654,7 +3669,7 @@ var Socket = class {
 			reportFailure: (cause) => this._report("reauth_error", cause),
 			hasWaitingJoins: () => this.joins.all().some((join) => join.token.isWaiting()),
 			resumeJoins: (isRenewed, endsPauses) => {
-				for (const join of this.joins.all()) join.token.handleSocketRenewal(isRenewed, endsPauses);
+				for (const join of this.joins.all()) join.handleSocketRenewal(isRenewed, endsPauses);
 			}
 		};
 	}

@@ -259,9 +259,11 @@ export declare class Channel<T extends Topic = any> {
      * Sets this client's state in the topic's presence list on the standalone server. Other users see the state in the
      * meta's `phx_state` field. Throws if the state isn't JSON.
      *
-     * The client sends the state once the channel has joined and again after each rejoin. It combines rapid changes to
-     * stay below the server's rate limit, and the last state always arrives. If the server rejects the state, the client
-     * logs a console warning. The client discards the state when the socket switches to another user.
+     * The client sends the state once the channel has joined, and again after each rejoin or token renewal. It combines
+     * rapid changes to stay below the server's rate limit, and the last state always arrives. If the server rejects the
+     * state, the client logs a console warning.
+     *
+     * The client discards the state when the socket switches to another user.
      *
      * If several channels share a join, the state that was set last applies.
      * @param {(unknown extends T["state"] ? any : T["state"]) | null | undefined} state `null` clears the state.
