@@ -19,6 +19,7 @@ export class PresenceList {
   #readers = new Map();
   /** @type {Map<Reader, unknown>} the user's own states, the most recently set one last */
   #states = new Map();
+  #isWithdrawing = false;
   #joined;
   #forget;
 
@@ -65,8 +66,18 @@ export class PresenceList {
   /** @param {Reader} reader @param {unknown} state undefined withdraws the reader's state */
   setState(reader, state) {
     if (!this.#states.delete(reader) && state === undefined) return;
-    if (state !== undefined) this.#states.set(reader, state);
-    this.#joined.channel.setPresence([...this.#states.values()].at(-1));
+    const { channel } = this.#joined;
+    if (state !== undefined) {
+      this.#states.set(reader, state);
+      channel.setPresence(state);
+    } else if (!this.#isWithdrawing) {
+      // Many rows may unmount together, so look for the remaining state only once.
+      this.#isWithdrawing = true;
+      Promise.resolve().then(() => {
+        this.#isWithdrawing = false;
+        channel.setPresence([...this.#states.values()].at(-1));
+      });
+    }
   }
 
   /** @param {Snapshot} snapshot */

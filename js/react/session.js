@@ -15,7 +15,7 @@ export class Session {
   presenceLists = new Map();
   /** @type {Map<string, SharedQueue>} by their key in the storage */
   queues = new Map();
-  /** @type {Map<Channel, string | undefined>} the channels that are about to leave, with the text of their params */
+  /** @type {Map<string, Map<string | undefined, Set<Channel>>>} the channels that are about to leave, by topic and params */
   #leaving = new Map();
   /** @type {Socket | undefined} */
   #socket;
@@ -59,20 +59,26 @@ export class Session {
    * @param {string | undefined} paramsText
    */
   leaveSoon(channel, paramsText) {
-    this.#leaving.set(channel, paramsText);
-    Promise.resolve().then(() => this.#leave(channel));
+    const { topic } = channel;
+    if (!this.#leaving.has(topic)) Promise.resolve().then(() => this.finishLeaves(topic));
+    const byParams = this.#leaving.get(topic) ?? new Map();
+    this.#leaving.set(topic, byParams);
+    byParams.set(paramsText, (byParams.get(paramsText) ?? new Set()).add(channel));
   }
 
-  /** Leaves the channels that a new join might replace. @param {string} topic @param {string | undefined} paramsText */
+  /**
+   * Leaves a topic's channels now, except those that can share a new join.
+   * @param {string} topic
+   * @param {string} [paramsText] of the new join
+   */
   finishLeaves(topic, paramsText) {
-    for (const [channel, text] of this.#leaving) {
-      if (channel.topic === topic && (!text || text !== paramsText)) this.#leave(channel);
+    const byParams = this.#leaving.get(topic);
+    if (!paramsText) this.#leaving.delete(topic);
+    for (const [text, channels] of byParams ?? []) {
+      if (text && text === paramsText) continue;
+      byParams?.delete(text);
+      for (const channel of channels) channel.leave();
     }
-  }
-
-  /** @param {Channel} channel */
-  #leave(channel) {
-    if (this.#leaving.delete(channel)) channel.leave();
   }
 
   getState = () => this.#state;

@@ -373,3 +373,25 @@ test("a latecomer resumes from its saved position, whatever the heartbeat before
   for (const n of [4, 5]) sayStored(n);
   assert.deepEqual(log, ["ok", 4, 5]);
 });
+
+test("the work of unmounting a row doesn't grow with the number of rows", () => {
+  const socket = connected();
+  const rows = Array.from({ length: 5000 }, () => mount(socket).channel);
+  latest().reply();
+  // Any search among the rows reads one of these fields.
+  let reads = 0;
+  for (const { member } of rows) {
+    for (const name of /** @type {const} */ (["id", "cursor"])) {
+      const value = member[name];
+      const get = () => {
+        reads += 1;
+        return value;
+      };
+      Object.defineProperty(member, name, { get });
+    }
+  }
+  for (const row of rows) row.leave();
+  latest().reply();
+  assert.deepEqual(socket.channels, []);
+  assert.ok(reads < 20 * rows.length, `${reads} reads`);
+});

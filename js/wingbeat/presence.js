@@ -38,8 +38,9 @@ import { callSafely } from "./callbacks.js";
 /**
  * How many diffs may wait for the state of their join. Beyond this, the oldest is dropped, because the state most
  * likely includes it.
+ * @internal
  */
-const MAX_EARLY = 1000;
+export const MAX_EARLY = 1000;
 
 const ignore = () => {};
 
@@ -47,8 +48,9 @@ const ignore = () => {};
  * Creates an object without a prototype. Users may choose the keys, and `__proto__` must be a normal key.
  * @param {Presences} [entries]
  * @returns {Record<string, any>}
+ * @internal
  */
-const table = (entries) => Object.assign(Object.create(null), entries);
+export const table = (entries) => Object.assign(Object.create(null), entries);
 
 /**
  * @param {Entry} entry
@@ -61,6 +63,30 @@ function metasBeyond({ metas }, others) {
 }
 
 /**
+ * Changes `state` in place, but replaces its entries.
+ * @internal
+ * @param {Presences} state
+ * @param {Diff} diff
+ * @param {OnJoin} [onJoin]
+ * @param {OnLeave} [onLeave]
+ */
+export function applyDiff(state, { joins, leaves }, onJoin = ignore, onLeave = ignore) {
+  for (const [key, joined] of Object.entries(joins)) {
+    const before = state[key];
+    state[key] = before ? { ...joined, metas: [...metasBeyond(before, joined), ...joined.metas] } : joined;
+    callSafely(onJoin, key, before, joined);
+  }
+  for (const [key, gone] of Object.entries(leaves)) {
+    const before = state[key];
+    if (!before) continue;
+    const left = { ...before, metas: metasBeyond(before, gone) };
+    if (left.metas.length > 0) state[key] = left;
+    else delete state[key];
+    callSafely(onLeave, key, left, gone);
+  }
+}
+
+/**
  * Keeps an up-to-date list of the users in a channel's topic.
  *
  * ```js
@@ -69,12 +95,17 @@ function metasBeyond({ metas }, others) {
  * channel.join();
  * ```
  *
- * Callbacks receive the same objects that `state` holds. When an entry changes, it's replaced rather than modified.
+ * Callbacks receive the same objects that `state` holds. A change replaces `state` and its entries rather than modifying
+ * them, so a store may keep or freeze them.
  * @template {Topic} [T=any]
  */
 export class Presence {
-  /** @type {Record<string, Entry<T>>} the current presences by key; an object without a prototype */
-  state = table();
+  /** @type {Record<string, Entry<T>>} @internal */
+  _state = table();
+  /** Whether the application has `_state`. Until then, a diff needs no copy of the whole list. @internal */
+  _isStateShared = false;
+  /** @type {Presences | undefined} the list from before the constructor, until the callbacks have got it @internal */
+  _unannounced;
   /** @type {string | null} the ref of the join to which the latest state belongs */
   joinRef = null;
   /** @type {[joinRef: string | null, diff: Diff][]} diffs that came before the state of their join @internal */
@@ -87,7 +118,8 @@ export class Presence {
   _onSync = ignore;
 
   /**
-   * Creates a presence list. Do this before the channel joins, so that the list receives the initial state.
+   * Creates a presence list. If the channel has already joined, the list starts with the topic's current users, and the
+   * callbacks run for them shortly afterward. That requires the default event names.
    * @param {Channel<T>} channel
    * @param {{events?: {state: string, diff: string}}} [options] `events` sets different names for the state and diff
    *   events.
@@ -97,6 +129,21 @@ export class Presence {
     this.channel = channel;
     this.channel.on(events.state, (state) => this._handleState(state));
     this.channel.on(events.diff, (diff) => this._handleDiff(diff));
+    if (events.state === "presence_state" && events.diff === "presence_diff") this._startFromKeptList();
+  }
+
+  /**
+   * The current presences by key, in an object without a prototype.
+   * @returns {Record<string, Entry<T>>}
+   */
+  get state() {
+    this._isStateShared = true;
+    return this._state;
+  }
+
+  set state(state) {
+    this._isStateShared = true;
+    this._state = state;
   }
 
   /**
@@ -130,7 +177,7 @@ export class Presence {
    * @returns {Item[]}
    */
   list(by) {
-    return Presence.list(this.state, /** @type {any} */ (by));
+    return Presence.list(this._state, /** @type {any} */ (by));
   }
 
   /** Returns whether the list is still waiting for the initial state of the current join. */
@@ -159,31 +206,20 @@ export class Presence {
       delete leaves[key];
       if (gone.length > 0) leaves[key] = { ...before, metas: gone };
     }
-    return Presence.syncDiff(known, { joins, leaves }, onJoin, onLeave);
+    applyDiff(known, { joins, leaves }, onJoin, onLeave);
+    return known;
   }
 
   /**
-   * Applies a diff to `state` and returns it. If `state` has a prototype, changes and returns a copy instead.
+   * Applies a diff to a copy of `state`, and returns the copy.
    * @param {Presences} state
    * @param {Diff} diff
    * @param {OnJoin} [onJoin]
    * @param {OnLeave} [onLeave]
    */
-  static syncDiff(state, { joins, leaves }, onJoin = ignore, onLeave = ignore) {
-    const known = Object.getPrototypeOf(state) ? table(state) : state;
-    for (const [key, joined] of Object.entries(joins)) {
-      const before = known[key];
-      known[key] = before ? { ...joined, metas: [...metasBeyond(before, joined), ...joined.metas] } : joined;
-      callSafely(onJoin, key, before, joined);
-    }
-    for (const [key, gone] of Object.entries(leaves)) {
-      const before = known[key];
-      if (!before) continue;
-      const left = { ...before, metas: metasBeyond(before, gone) };
-      if (left.metas.length > 0) known[key] = left;
-      else delete known[key];
-      callSafely(onLeave, key, left, gone);
-    }
+  static syncDiff(state, diff, onJoin, onLeave) {
+    const known = table(state);
+    applyDiff(known, diff, onJoin, onLeave);
     return known;
   }
 
@@ -198,10 +234,37 @@ export class Presence {
     return Object.entries(presences).map(([key, entry]) => by(key, entry));
   }
 
+  /** @internal */
+  _startFromKeptList() {
+    const { channel } = this;
+    // The channel may be one of npm `phoenix`, or a test's own.
+    if (!channel.member || !channel.isJoined()) return;
+    const joinRef = channel.joinRef();
+    const { state, early = [] } = channel.member.join.presenceList.copy(joinRef) ?? {};
+    this._early = early.map((diff) => [joinRef, diff]);
+    if (!state) return;
+    this.joinRef = joinRef;
+    this._state = table(state);
+    this._unannounced = state;
+    // The application sets its callbacks after the constructor has returned.
+    Promise.resolve().then(() => this._announce());
+  }
+
+  /** @internal */
+  _announce() {
+    const state = this._unannounced;
+    if (!state) return;
+    this._unannounced = undefined;
+    for (const [key, entry] of Object.entries(state)) callSafely(this._onJoin, key, undefined, entry);
+    callSafely(this._onSync);
+  }
+
   /** @param {Presences} state @internal */
   _handleState(state) {
+    this._announce();
     this.joinRef = this.channel.joinRef();
-    this.state = Presence.syncState(this.state, state, this._onJoin, this._onLeave);
+    this._state = Presence.syncState(this._state, state, this._onJoin, this._onLeave);
+    this._isStateShared = false;
     // Apply only the waiting diffs of the current join. The new state already includes the diffs of earlier joins.
     for (const [joinRef, diff] of this._early.splice(0)) {
       if (joinRef === this.joinRef) this._apply(diff);
@@ -211,6 +274,7 @@ export class Presence {
 
   /** @param {Diff} diff @internal */
   _handleDiff(diff) {
+    this._announce();
     // Ignore a diff that arrives before the reply to the join. It was meant for an earlier channel of the topic, and
     // the diffs that followed it may be missing.
     if (this.channel.isJoining?.()) return;
@@ -225,6 +289,16 @@ export class Presence {
 
   /** @param {Diff} diff @internal */
   _apply(diff) {
-    Presence.syncDiff(this.state, diff, this._onJoin, this._onLeave);
+    if (this._isStateShared) this._state = table(this._state);
+    this._isStateShared = false;
+    // A callback may read `state`, so they all wait until the whole diff is applied.
+    /** @type {(() => void)[]} */
+    const calls = [];
+    /** @type {OnJoin} */
+    const onJoin = (...args) => calls.push(() => this._onJoin(...args));
+    /** @type {OnLeave} */
+    const onLeave = (...args) => calls.push(() => this._onLeave(...args));
+    applyDiff(this._state, diff, onJoin, onLeave);
+    for (const call of calls) callSafely(call);
   }
 }

@@ -12,6 +12,7 @@ import { REFUSAL } from "./connection/login.js";
 import { LongPoll } from "./connection/longpoll.js";
 import { callable, endPointURL } from "./params.js";
 import { isControl } from "./push.js";
+import { Roster } from "./roster.js";
 import { Serializer, SerializerV1 } from "./serializer.js";
 import { SocketToken } from "./token/socket_token.js";
 import { CLOSED, CONNECTING, OPEN } from "./connection/transport.js";
@@ -98,8 +99,8 @@ const STATES = /** @type {const} */ (["connecting", "open", "closing", "closed"]
  * @template {Route[]} [R=any] the server's routes, if their types are generated
  */
 export class Socket {
-  /** @type {Channel[]} */
-  channels = [];
+  /** @type {Roster<Channel>} @internal */
+  _channels = new Roster();
   /** @type {Connection | null} the current connection; messages from older ones are ignored */
   conn = null;
   /** @internal */ _callbacks = new Callbacks();
@@ -175,6 +176,19 @@ export class Socket {
       handleDown: handleProgress,
       handleClose: (closed) => this._callbacks.call("close", closed),
     });
+  }
+
+  /**
+   * The channels that have not closed, oldest first. Each change creates a new array.
+   * @returns {Channel[]}
+   */
+  get channels() {
+    return this._channels.all;
+  }
+
+  set channels(channels) {
+    this._channels = new Roster();
+    for (const channel of channels) this._channels.add(channel.member.id, channel);
   }
 
   /**
@@ -272,7 +286,7 @@ export class Socket {
   channel(topic, ...[params, options]) {
     const channel = new Channel(topic, params, this);
     channel.history = options?.history ?? (this.history ? undefined : false);
-    this.channels.push(channel);
+    this._channels.add(channel.member.id, channel);
     return channel;
   }
 
@@ -434,7 +448,7 @@ export class Socket {
    */
   remove(channel) {
     const { member } = channel;
-    this.channels = this.channels.filter((other) => other.member.id !== member.id);
+    this._channels.remove(member.id);
     member.join.remove(member);
   }
 

@@ -5,6 +5,7 @@ import { sendable } from "../json.js";
 import { Push } from "../push.js";
 import { Timer } from "../timer.js";
 import { JoinToken } from "../token/join_token.js";
+import { KeptList } from "./kept_list.js";
 import { Members } from "./members.js";
 import { Outbox } from "./outbox.js";
 import { OwnPresence } from "./own_presence.js";
@@ -30,6 +31,7 @@ export class Join {
   /** @type {any} the latest result of the params */
   payload;
   members = new Members();
+  presenceList = new KeptList();
   /** @type {Push | undefined} the latest `phx_join` */
   _request;
   /** @type {History | undefined} its `phx_history` */
@@ -82,7 +84,7 @@ export class Join {
   }
 
   hasLatecomers() {
-    return this.members.all.some((member) => member.needsJoin());
+    return this.members.hasLatecomers();
   }
 
   /**
@@ -98,7 +100,7 @@ export class Join {
 
   /** Starts an attempt to join. */
   rejoin() {
-    if (this.state === "leaving" || !this.members.all.length) return;
+    if (this.state === "leaving" || !this.members.size) return;
     this._rejoinTimer.cancel();
     this._interrupt("joining");
     for (const member of this.members.all) member.joinPush.reset();
@@ -203,7 +205,7 @@ export class Join {
   /** Takes a channel out. The join ends with its last one. @param {Member} member @param {number} timeout */
   leave(member, timeout) {
     const leave = new Push(member.channel, "phx_leave", {}, timeout).start();
-    if (member.stage === "closed" || this.members.all.length > 1) {
+    if (member.stage === "closed" || this.members.size > 1) {
       if (member.stage !== "closed") member.channel.trigger("phx_close", "leave");
       leave.settle("ok", {});
       return leave;
@@ -239,7 +241,7 @@ export class Join {
   remove(member) {
     this.members.remove(member);
     this.presence.set(member.id, undefined);
-    if (this.members.all.length) return;
+    if (this.members.size) return;
     this.state = "closed";
     this._repetition.reset();
     this._rejoinTimer.reset();
@@ -311,6 +313,10 @@ export class Join {
       case "phx_handover":
         if (this._previous && join_ref === this._previous.ref) this._previous.isHandedOver = true;
         return;
+      case "presence_state":
+      case "presence_diff":
+        if (this.state === "joined" && (!join_ref || join_ref === this.ref)) this.presenceList.handleEvent(event, payload, this.ref);
+        break;
       case "phx_ask":
         return this.members.deliverQuestion(message);
       case "phx_error":

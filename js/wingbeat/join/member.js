@@ -192,7 +192,10 @@ export class Member {
   _handleHistoryState(message) {
     const hadPosition = Boolean(this.cursor.position());
     const payload = this.cursor.handleState(message.payload);
-    if (this.cursor.isBehind()) this.join.handleProgress();
+    if (this.cursor.isBehind()) {
+      this.join.members.handleLag(this);
+      this.join.handleProgress();
+    }
     if (!payload || this.cursor.isOptedOut()) return;
     this._deliver({ ...message, payload });
     // A channel that waits for its last messages loads when they come.

@@ -2,6 +2,7 @@
 
 import { throwLater } from "../callbacks.js";
 import { copyOf } from "../json.js";
+import { Roster } from "../roster.js";
 import { widestRequest } from "./cursor.js";
 
 /** @import { History } from "../channel.js" */
@@ -10,15 +11,21 @@ import { widestRequest } from "./cursor.js";
 
 /** @internal */
 export class Members {
-  /** @type {Member[]} a change replaces the list, so it does not affect a running loop */
-  _all = [];
+  /** @type {Roster<Member>} */
+  _members = new Roster();
   /** @type {Member | undefined} */
   _speaker;
-  /** @type {Member[]} the members that may have a token. If there is one, the others never speak. */
-  _speakers = [];
+  /** @type {Roster<Member>} the members that may have a token. If there is one, the others never speak. */
+  _speakers = new Roster();
+  /** @type {Map<symbol, Member>} the members that may need another join, so that a leave need not ask all of them */
+  _candidates = new Map();
 
   get all() {
-    return this._all;
+    return this._members.all;
+  }
+
+  get size() {
+    return this._members.size;
   }
 
   /** The channel whose params and timeout the join uses. Only their tokens differ between the channels. */
@@ -28,28 +35,44 @@ export class Members {
 
   /** @param {Member} member @param {boolean} speaks whether the join uses its params from now on */
   add(member, speaks) {
-    this._all = [...this._all, member];
+    this._members.add(member.id, member);
+    this.handleLag(member);
     if (!speaks) return;
-    this._speakers.push(member);
+    this._speakers.add(member.id, member);
     this._speaker = member;
   }
 
   /** Called when the present members turn out to have no token. */
   clearSpeakers() {
-    this._speakers = [];
+    this._speakers = new Roster();
   }
 
   /** @param {Member} member */
   remove(member) {
-    this._all = this._all.filter(({ id }) => id !== member.id);
-    this._speakers = this._speakers.filter(({ id }) => id !== member.id);
-    if (this._speaker?.id === member.id) this._speaker = this._speakers[0] ?? this._all[0] ?? member;
+    this._members.remove(member.id);
+    this._speakers.remove(member.id);
+    this._candidates.delete(member.id);
+    if (this._speaker?.id === member.id) this._speaker = this._speakers.first() ?? this._members.first() ?? member;
   }
 
   /** Uses the params of the next channel, so that the invalid token of one does not lock the others out. */
   changeSpeaker() {
-    const next = this._speakers.findIndex(({ id }) => id === this._speaker?.id) + 1;
-    this._speaker = this._speakers[next] ?? this._speakers[0] ?? this._speaker;
+    const speakers = this._speakers.all;
+    const next = speakers.findIndex(({ id }) => id === this._speaker?.id) + 1;
+    this._speaker = speakers[next] ?? speakers[0] ?? this._speaker;
+  }
+
+  /** Called when a member may have come to need another join. @param {Member} member */
+  handleLag(member) {
+    this._candidates.set(member.id, member);
+  }
+
+  hasLatecomers() {
+    for (const [id, member] of this._candidates) {
+      if (member.needsJoin()) return true;
+      this._candidates.delete(id);
+    }
+    return false;
   }
 
   /**
@@ -59,7 +82,10 @@ export class Members {
    */
   takeRequest(isRepeated) {
     const request = widestRequest(this._mostUrgent(isRepeated).map(({ cursor }) => cursor));
-    for (const member of this._all) member.handleRequest(request, isRepeated);
+    for (const member of this.all) {
+      member.handleRequest(request, isRepeated);
+      if (member.needsJoin()) this.handleLag(member);
+    }
     return request;
   }
 
@@ -69,7 +95,7 @@ export class Members {
    * @param {boolean} isHandover whether the server has confirmed that no message was lost since the previous join
    */
   admit(response, isHandover) {
-    const admitted = this._all.map((member) => ({ member, kind: member.admit(isHandover) }));
+    const admitted = this.all.map((member) => ({ member, kind: member.admit(isHandover) }));
     return () => {
       for (const { member, kind } of admitted) {
         if (kind && kind !== "handover") member.announce(kind, admitted.length > 1 ? copyOf(response) : response);
@@ -78,7 +104,7 @@ export class Members {
   }
 
   /** Passes a message to each channel. An error in one does not affect the others. @param {Message} message */
-  deliver(message, recipients = this._all) {
+  deliver(message, recipients = this.all) {
     const isShared = recipients.length > 1;
     for (let i = 0; i < recipients.length; i++) {
       const member = /** @type {Member} */ (recipients[i]);
@@ -93,24 +119,24 @@ export class Members {
 
   /** Passes a question to one channel, because the server takes one answer. @param {Message} message */
   deliverQuestion(message) {
-    const joined = this._all.filter(({ state }) => state === "joined");
+    const joined = this.all.filter(({ state }) => state === "joined");
     const recipient =
       joined.find(({ channel }) => channel.answers(message.payload?.event)) ??
       joined.find(({ channel }) => channel.listensTo("phx_ask")) ??
       joined[0];
-    this.deliver(message, recipient ? [recipient] : this._all);
+    this.deliver(message, recipient ? [recipient] : this.all);
   }
 
   /** Acts as if the server had sent this event to each channel. @param {string} event @param {unknown} payload */
   trigger(event, payload) {
-    for (const member of this._all) {
+    for (const member of this.all) {
       if (member.stage !== "closed") member.channel.trigger(event, payload);
     }
   }
 
   /** Logs a gap that no channel handles, once for all of them. @param {Member} member has got the gap */
   warnOfGap(member) {
-    const following = this._all.filter(({ cursor, state }) => state === "joined" && !cursor.isOptedOut());
+    const following = this.all.filter(({ cursor, state }) => state === "joined" && !cursor.isOptedOut());
     if (following[0]?.id !== member.id) return;
     if (following.some(({ channel }) => channel.listensTo("phx_load") || channel.listensTo("phx_history"))) return;
     console.warn(`wingbeat: a gap in "${member.channel.topic}": messages were lost; reload the page's data in channel.onLoad`);
@@ -118,15 +144,15 @@ export class Members {
 
   /** The members whose request comes first. Those that it does not serve get a later join. @param {boolean} isRepeated */
   _mostUrgent(isRepeated) {
-    const catchingUp = this._all.filter((member) => {
+    const catchingUp = this.all.filter((member) => {
       const { cursor } = member;
       return isRepeated ? cursor.isBehind() : member.hasJoined() && cursor.position();
     });
     if (catchingUp.length) return catchingUp;
-    const backlogs = this._all.filter((member) => !member.hasJoined() && member.cursor.wantsBacklog());
+    const backlogs = this.all.filter((member) => !member.hasJoined() && member.cursor.wantsBacklog());
     // A position from the application may belong to another log, so it cannot be compared with others.
     const resuming = backlogs.find(({ cursor }) => cursor.position());
     if (resuming) return [resuming];
-    return backlogs.length ? backlogs : this._all;
+    return backlogs.length ? backlogs : this.all;
   }
 }

@@ -16,6 +16,8 @@ const NO_STATE = "null";
 export class OwnPresence {
   /** @type {Map<symbol, string>} the state of each channel as JSON, the most recently set one last */
   _states = new Map();
+  /** @type {string | undefined} the last of `_states`, if it is known */
+  _latest;
   /** @type {string | undefined} the state that the server has answered in this join; undefined if it is unknown */
   _answered = NO_STATE;
   /** @type {"idle" | "scheduled" | "sent"} */
@@ -37,8 +39,9 @@ export class OwnPresence {
   /** @param {symbol} id of the channel @param {unknown} state undefined withdraws the channel's state */
   set(id, state) {
     const json = stringify(state);
-    this._states.delete(id);
+    if (!this._states.delete(id) && json === undefined) return;
     if (json !== undefined) this._states.set(id, json);
+    this._latest = json;
     this.sync();
   }
 
@@ -71,6 +74,7 @@ export class OwnPresence {
 
   clear() {
     this._states.clear();
+    this._latest = undefined;
     this._answered = NO_STATE;
     clearTimeout(this._timer);
     if (this._stage === "scheduled") this._stage = "idle";
@@ -89,11 +93,12 @@ export class OwnPresence {
   }
 
   _wanted() {
-    return [...this._states.values()].at(-1) ?? NO_STATE;
+    this._latest ??= [...this._states.values()].at(-1) ?? NO_STATE;
+    return this._latest;
   }
 
   _isDue() {
-    return this._wanted() !== this._answered && this._join.canPush() && !this._join.holdsPushes();
+    return this._join.canPush() && !this._join.holdsPushes() && this._wanted() !== this._answered;
   }
 
   /** @param {number} ms */

@@ -69,16 +69,37 @@ function throwLater(error) {
 		throw error;
 	});
 }
-// js/wingbeat/presence.js
-const MAX_EARLY = 1e3;
 const ignore$1 = () => {};
 const table = (entries) => Object.assign(Object.create(null), entries);
 function metasBeyond({ metas }, others) {
 	const refs = new Set(others.metas.map(({ phx_ref }) => phx_ref));
 	return metas.filter(({ phx_ref }) => !refs.has(phx_ref));
 }
+function applyDiff(state, { joins, leaves }, onJoin = ignore$1, onLeave = ignore$1) {
+	for (const [key, joined] of Object.entries(joins)) {
+		const before = state[key];
+		state[key] = before ? {
+			...joined,
+			metas: [...metasBeyond(before, joined), ...joined.metas]
+		} : joined;
+		callSafely(onJoin, key, before, joined);
+	}
+	for (const [key, gone] of Object.entries(leaves)) {
+		const before = state[key];
+		if (!before) continue;
+		const left = {
+			...before,
+			metas: metasBeyond(before, gone)
+		};
+		if (left.metas.length > 0) state[key] = left;
+		else delete state[key];
+		callSafely(onLeave, key, left, gone);
+	}
+}
 var Presence = class Presence {
-	state = table();
+	_state = table();
+	_isStateShared = false;
+	_unannounced;
 	joinRef = null;
 	_early = [];
 	_onJoin = ignore$1;
@@ -91,6 +112,15 @@ var Presence = class Presence {
 		this.channel = channel;
 		this.channel.on(events.state, (state) => this._handleState(state));
 		this.channel.on(events.diff, (diff) => this._handleDiff(diff));
+		if (events.state === "presence_state" && events.diff === "presence_diff") this._startFromKeptList();
+	}
+	get state() {
+		this._isStateShared = true;
+		return this._state;
+	}
+	set state(state) {
+		this._isStateShared = true;
+		this._state = state;
 	}
 	onJoin(callback) {
 		this._onJoin = callback;
@@ -102,7 +132,7 @@ var Presence = class Presence {
 		this._onSync = callback;
 	}
 	list(by) {
-		return Presence.list(this.state, by);
+		return Presence.list(this._state, by);
 	}
 	inPendingSyncState() {
 		return this.joinRef === null || this.joinRef !== this.channel.joinRef();
@@ -125,55 +155,66 @@ var Presence = class Presence {
 				metas: gone
 			};
 		}
-		return Presence.syncDiff(known, {
+		applyDiff(known, {
 			joins,
 			leaves
 		}, onJoin, onLeave);
+		return known;
 	}
-	static syncDiff(state, { joins, leaves }, onJoin = ignore$1, onLeave = ignore$1) {
-		const known = Object.getPrototypeOf(state) ? table(state) : state;
-		for (const [key, joined] of Object.entries(joins)) {
-			const before = known[key];
-			known[key] = before ? {
-				...joined,
-				metas: [...metasBeyond(before, joined), ...joined.metas]
-			} : joined;
-			callSafely(onJoin, key, before, joined);
-		}
-		for (const [key, gone] of Object.entries(leaves)) {
-			const before = known[key];
-			if (!before) continue;
-			const left = {
-				...before,
-				metas: metasBeyond(before, gone)
-			};
-			if (left.metas.length > 0) known[key] = left;
-			else delete known[key];
-			callSafely(onLeave, key, left, gone);
-		}
+	static syncDiff(state, diff, onJoin, onLeave) {
+		const known = table(state);
+		applyDiff(known, diff, onJoin, onLeave);
 		return known;
 	}
 	static list(presences, by = (_, entry) => entry) {
 		return Object.entries(presences).map(([key, entry]) => by(key, entry));
 	}
+	_startFromKeptList() {
+		const { channel } = this;
+		if (!channel.member || !channel.isJoined()) return;
+		const joinRef = channel.joinRef();
+		const { state, early = [] } = channel.member.join.presenceList.copy(joinRef) ?? {};
+		this._early = early.map((diff) => [joinRef, diff]);
+		if (!state) return;
+		this.joinRef = joinRef;
+		this._state = table(state);
+		this._unannounced = state;
+		Promise.resolve().then(() => this._announce());
+	}
+	_announce() {
+		const state = this._unannounced;
+		if (!state) return;
+		this._unannounced = void 0;
+		for (const [key, entry] of Object.entries(state)) callSafely(this._onJoin, key, void 0, entry);
+		callSafely(this._onSync);
+	}
 	_handleState(state) {
+		this._announce();
 		this.joinRef = this.channel.joinRef();
-		this.state = Presence.syncState(this.state, state, this._onJoin, this._onLeave);
+		this._state = Presence.syncState(this._state, state, this._onJoin, this._onLeave);
+		this._isStateShared = false;
 		for (const [joinRef, diff] of this._early.splice(0)) if (joinRef === this.joinRef) this._apply(diff);
 		callSafely(this._onSync);
 	}
 	_handleDiff(diff) {
+		this._announce();
 		if (this.channel.isJoining?.()) return;
 		if (this.inPendingSyncState()) {
 			this._early.push([this.channel.joinRef(), diff]);
-			if (this._early.length > MAX_EARLY) this._early.shift();
+			if (this._early.length > 1e3) this._early.shift();
 			return;
 		}
 		this._apply(diff);
 		callSafely(this._onSync);
 	}
 	_apply(diff) {
-		Presence.syncDiff(this.state, diff, this._onJoin, this._onLeave);
+		if (this._isStateShared) this._state = table(this._state);
+		this._isStateShared = false;
+		const calls = [];
+		const onJoin = (...args) => calls.push(() => this._onJoin(...args));
+		const onLeave = (...args) => calls.push(() => this._onLeave(...args));
+		applyDiff(this._state, diff, onJoin, onLeave);
+		for (const call of calls) callSafely(call);
 	}
 };
 // js/wingbeat/timer.js
@@ -1117,7 +1158,10 @@ var Member = class {
 	_handleHistoryState(message) {
 		const hadPosition = Boolean(this.cursor.position());
 		const payload = this.cursor.handleState(message.payload);
-		if (this.cursor.isBehind()) this.join.handleProgress();
+		if (this.cursor.isBehind()) {
+			this.join.members.handleLag(this);
+			this.join.handleProgress();
+		}
 		if (!payload || this.cursor.isOptedOut()) return;
 		this._deliver({
 			...message,
@@ -2315,42 +2359,113 @@ var JoinToken = class {
 		}
 	}
 };
+// js/wingbeat/join/kept_list.js
+var KeptList = class {
+	_joinRef = null;
+	_state;
+	_early = [];
+	handleEvent(event, payload, joinRef) {
+		if (joinRef !== this._joinRef) {
+			this._joinRef = joinRef;
+			this._state = void 0;
+			this._early = [];
+		}
+		if (event === "presence_state") this._state = table(copyOf(payload));
+		else this._early.push(copyOf(payload));
+		if (this._early.length > 1e3) this._early.shift();
+		if (!this._state) return;
+		try {
+			for (const diff of this._early.splice(0)) applyDiff(this._state, diff);
+		} catch {
+			this._state = void 0;
+		}
+	}
+	copy(joinRef) {
+		if (joinRef !== this._joinRef) return void 0;
+		return {
+			state: copyOf(this._state),
+			early: this._early.map(copyOf)
+		};
+	}
+};
+// js/wingbeat/roster.js
+var Roster = class {
+	_byId = new Map();
+	_all;
+	get all() {
+		this._all ??= [...this._byId.values()];
+		return this._all;
+	}
+	get size() {
+		return this._byId.size;
+	}
+	first() {
+		return this._byId.values().next().value;
+	}
+	add(id, item) {
+		this._byId.set(id, item);
+		this._all = void 0;
+	}
+	remove(id) {
+		if (this._byId.delete(id)) this._all = void 0;
+	}
+};
 // js/wingbeat/join/members.js
 var Members = class {
-	_all = [];
+	_members = new Roster();
 	_speaker;
-	_speakers = [];
+	_speakers = new Roster();
+	_candidates = new Map();
 	get all() {
-		return this._all;
+		return this._members.all;
+	}
+	get size() {
+		return this._members.size;
 	}
 	get speaker() {
 		return this._speaker.channel;
 	}
 	add(member, speaks) {
-		this._all = [...this._all, member];
+		this._members.add(member.id, member);
+		this.handleLag(member);
 		if (!speaks) return;
-		this._speakers.push(member);
+		this._speakers.add(member.id, member);
 		this._speaker = member;
 	}
 	clearSpeakers() {
-		this._speakers = [];
+		this._speakers = new Roster();
 	}
 	remove(member) {
-		this._all = this._all.filter(({ id }) => id !== member.id);
-		this._speakers = this._speakers.filter(({ id }) => id !== member.id);
-		if (this._speaker?.id === member.id) this._speaker = this._speakers[0] ?? this._all[0] ?? member;
+		this._members.remove(member.id);
+		this._speakers.remove(member.id);
+		this._candidates.delete(member.id);
+		if (this._speaker?.id === member.id) this._speaker = this._speakers.first() ?? this._members.first() ?? member;
 	}
 	changeSpeaker() {
-		const next = this._speakers.findIndex(({ id }) => id === this._speaker?.id) + 1;
-		this._speaker = this._speakers[next] ?? this._speakers[0] ?? this._speaker;
+		const speakers = this._speakers.all;
+		const next = speakers.findIndex(({ id }) => id === this._speaker?.id) + 1;
+		this._speaker = speakers[next] ?? speakers[0] ?? this._speaker;
+	}
+	handleLag(member) {
+		this._candidates.set(member.id, member);
+	}
+	hasLatecomers() {
+		for (const [id, member] of this._candidates) {
+			if (member.needsJoin()) return true;
+			this._candidates.delete(id);
+		}
+		return false;
 	}
 	takeRequest(isRepeated) {
 		const request = widestRequest(this._mostUrgent(isRepeated).map(({ cursor }) => cursor));
-		for (const member of this._all) member.handleRequest(request, isRepeated);
+		for (const member of this.all) {
+			member.handleRequest(request, isRepeated);
+			if (member.needsJoin()) this.handleLag(member);
+		}
 		return request;
 	}
 	admit(response, isHandover) {
-		const admitted = this._all.map((member) => ({
+		const admitted = this.all.map((member) => ({
 			member,
 			kind: member.admit(isHandover)
 		}));
@@ -2358,7 +2473,7 @@ var Members = class {
 			for (const { member, kind } of admitted) if (kind && kind !== "handover") member.announce(kind, admitted.length > 1 ? copyOf(response) : response);
 		};
 	}
-	deliver(message, recipients = this._all) {
+	deliver(message, recipients = this.all) {
 		const isShared = recipients.length > 1;
 		for (let i = 0; i < recipients.length; i++) {
 			const member = recipients[i];
@@ -2374,29 +2489,29 @@ var Members = class {
 		}
 	}
 	deliverQuestion(message) {
-		const joined = this._all.filter(({ state }) => state === "joined");
+		const joined = this.all.filter(({ state }) => state === "joined");
 		const recipient = joined.find(({ channel }) => channel.answers(message.payload?.event)) ?? joined.find(({ channel }) => channel.listensTo("phx_ask")) ?? joined[0];
-		this.deliver(message, recipient ? [recipient] : this._all);
+		this.deliver(message, recipient ? [recipient] : this.all);
 	}
 	trigger(event, payload) {
-		for (const member of this._all) if (member.stage !== "closed") member.channel.trigger(event, payload);
+		for (const member of this.all) if (member.stage !== "closed") member.channel.trigger(event, payload);
 	}
 	warnOfGap(member) {
-		const following = this._all.filter(({ cursor, state }) => state === "joined" && !cursor.isOptedOut());
+		const following = this.all.filter(({ cursor, state }) => state === "joined" && !cursor.isOptedOut());
 		if (following[0]?.id !== member.id) return;
 		if (following.some(({ channel }) => channel.listensTo("phx_load") || channel.listensTo("phx_history"))) return;
 		console.warn(`wingbeat: a gap in "${member.channel.topic}": messages were lost; reload the page's data in channel.onLoad`);
 	}
 	_mostUrgent(isRepeated) {
-		const catchingUp = this._all.filter((member) => {
+		const catchingUp = this.all.filter((member) => {
 			const { cursor } = member;
 			return isRepeated ? cursor.isBehind() : member.hasJoined() && cursor.position();
 		});
 		if (catchingUp.length) return catchingUp;
-		const backlogs = this._all.filter((member) => !member.hasJoined() && member.cursor.wantsBacklog());
+		const backlogs = this.all.filter((member) => !member.hasJoined() && member.cursor.wantsBacklog());
 		const resuming = backlogs.find(({ cursor }) => cursor.position());
 		if (resuming) return [resuming];
-		return backlogs.length ? backlogs : this._all;
+		return backlogs.length ? backlogs : this.all;
 	}
 };
 // js/wingbeat/join/outbox.js
@@ -2499,6 +2614,7 @@ const INTERVAL_MS$1 = 125;
 const NO_STATE = "null";
 var OwnPresence = class {
 	_states = new Map();
+	_latest;
 	_answered = NO_STATE;
 	_stage = "idle";
 	_timer;
@@ -2510,8 +2626,9 @@ var OwnPresence = class {
 	}
 	set(id, state) {
 		const json = stringify(state);
-		this._states.delete(id);
+		if (!this._states.delete(id) && json === void 0) return;
 		if (json !== void 0) this._states.set(id, json);
+		this._latest = json;
 		this.sync();
 	}
 	moveTo(other) {
@@ -2534,6 +2651,7 @@ var OwnPresence = class {
 	}
 	clear() {
 		this._states.clear();
+		this._latest = void 0;
 		this._answered = NO_STATE;
 		clearTimeout(this._timer);
 		if (this._stage === "scheduled") this._stage = "idle";
@@ -2547,10 +2665,11 @@ var OwnPresence = class {
 		this._doubts += 1;
 	}
 	_wanted() {
-		return [...this._states.values()].at(-1) ?? NO_STATE;
+		this._latest ??= [...this._states.values()].at(-1) ?? NO_STATE;
+		return this._latest;
 	}
 	_isDue() {
-		return this._wanted() !== this._answered && this._join.canPush() && !this._join.holdsPushes();
+		return this._join.canPush() && !this._join.holdsPushes() && this._wanted() !== this._answered;
 	}
 	_sendAfter(ms) {
 		this._stage = "scheduled";
@@ -2750,6 +2869,7 @@ var Join = class {
 	generation = 0;
 	payload;
 	members = new Members();
+	presenceList = new KeptList();
 	_request;
 	_history;
 	_previous;
@@ -2783,13 +2903,13 @@ var Join = class {
 		return this._repetition.holdsPushes();
 	}
 	hasLatecomers() {
-		return this.members.all.some((member) => member.needsJoin());
+		return this.members.hasLatecomers();
 	}
 	isWaiting() {
 		return (this.state === "joining" || this.state === "leaving" || this.holdsPushes()) && this.outbox.all().some((push) => !push.event.startsWith("phx_"));
 	}
 	rejoin() {
-		if (this.state === "leaving" || !this.members.all.length) return;
+		if (this.state === "leaving" || !this.members.size) return;
 		this._rejoinTimer.cancel();
 		this._interrupt("joining");
 		for (const member of this.members.all) member.joinPush.reset();
@@ -2864,7 +2984,7 @@ var Join = class {
 	}
 	leave(member, timeout) {
 		const leave = new Push(member.channel, "phx_leave", {}, timeout).start();
-		if (member.stage === "closed" || this.members.all.length > 1) {
+		if (member.stage === "closed" || this.members.size > 1) {
 			if (member.stage !== "closed") member.channel.trigger("phx_close", "leave");
 			leave.settle("ok", {});
 			return leave;
@@ -2894,7 +3014,7 @@ var Join = class {
 	remove(member) {
 		this.members.remove(member);
 		this.presence.set(member.id, void 0);
-		if (this.members.all.length) return;
+		if (this.members.size) return;
 		this.state = "closed";
 		this._repetition.reset();
 		this._rejoinTimer.reset();
@@ -2950,6 +3070,10 @@ var Join = class {
 			case "phx_handover":
 				if (this._previous && join_ref === this._previous.ref) this._previous.isHandedOver = true;
 				return;
+			case "presence_state":
+			case "presence_diff":
+				if (this.state === "joined" && (!join_ref || join_ref === this.ref)) this.presenceList.handleEvent(event, payload, this.ref);
+				break;
 			case "phx_ask": return this.members.deliverQuestion(message);
 			case "phx_error":
 				if (join_ref === this.ref) this.presence.handleCrash();
@@ -3470,7 +3594,7 @@ const STATES = [
 	"closed"
 ];
 var Socket = class {
-	channels = [];
+	_channels = new Roster();
 	conn = null;
 	_callbacks = new Callbacks();
 	_buffer = [];
@@ -3532,6 +3656,13 @@ var Socket = class {
 			handleClose: (closed) => this._callbacks.call("close", closed)
 		});
 	}
+	get channels() {
+		return this._channels.all;
+	}
+	set channels(channels) {
+		this._channels = new Roster();
+		for (const channel of channels) this._channels.add(channel.member.id, channel);
+	}
 	connect(params) {
 		this._disconnect(true);
 		if (this._connector.intent() === "stopped") this.joins.finishLeaves();
@@ -3568,7 +3699,7 @@ var Socket = class {
 	channel(topic, ...[params, options]) {
 		const channel = new Channel(topic, params, this);
 		channel.history = options?.history ?? (this.history ? void 0 : false);
-		this.channels.push(channel);
+		this._channels.add(channel.member.id, channel);
 		return channel;
 	}
 	push(message, _channel) {
@@ -3644,7 +3775,7 @@ var Socket = class {
 	}
 	remove(channel) {
 		const { member } = channel;
-		this.channels = this.channels.filter((other) => other.member.id !== member.id);
+		this._channels.remove(member.id);
 		member.join.remove(member);
 	}
 	_disconnect(now) {

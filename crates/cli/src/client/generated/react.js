@@ -70,6 +70,7 @@ var PresenceList = class PresenceList {
 	#snapshot = NOBODY;
 	#readers = new Map();
 	#states = new Map();
+	#isWithdrawing = false;
 	#joined;
 	#forget;
 	static of(session, reader) {
@@ -115,8 +116,17 @@ var PresenceList = class PresenceList {
 	}
 	setState(reader, state) {
 		if (!this.#states.delete(reader) && state === void 0) return;
-		if (state !== void 0) this.#states.set(reader, state);
-		this.#joined.channel.setPresence([...this.#states.values()].at(-1));
+		const { channel } = this.#joined;
+		if (state !== void 0) {
+			this.#states.set(reader, state);
+			channel.setPresence(state);
+		} else if (!this.#isWithdrawing) {
+			this.#isWithdrawing = true;
+			Promise.resolve().then(() => {
+				this.#isWithdrawing = false;
+				channel.setPresence([...this.#states.values()].at(-1));
+			});
+		}
 	}
 	#publish(snapshot) {
 		this.#snapshot = snapshot;
@@ -164,14 +174,20 @@ var Session = class {
 		};
 	}
 	leaveSoon(channel, paramsText) {
-		this.#leaving.set(channel, paramsText);
-		Promise.resolve().then(() => this.#leave(channel));
+		const { topic } = channel;
+		if (!this.#leaving.has(topic)) Promise.resolve().then(() => this.finishLeaves(topic));
+		const byParams = this.#leaving.get(topic) ?? new Map();
+		this.#leaving.set(topic, byParams);
+		byParams.set(paramsText, (byParams.get(paramsText) ?? new Set()).add(channel));
 	}
 	finishLeaves(topic, paramsText) {
-		for (const [channel, text] of this.#leaving) if (channel.topic === topic && (!text || text !== paramsText)) this.#leave(channel);
-	}
-	#leave(channel) {
-		if (this.#leaving.delete(channel)) channel.leave();
+		const byParams = this.#leaving.get(topic);
+		if (!paramsText) this.#leaving.delete(topic);
+		for (const [text, channels] of byParams ?? []) {
+			if (text && text === paramsText) continue;
+			byParams?.delete(text);
+			for (const channel of channels) channel.leave();
+		}
 	}
 	getState = () => this.#state;
 	subscribe = (listener) => {

@@ -30,8 +30,12 @@ export declare class Session {
      * @param {string | undefined} paramsText
      */
     leaveSoon(channel: Channel, paramsText: string | undefined): void;
-    /** Leaves the channels that a new join might replace. @param {string} topic @param {string | undefined} paramsText */
-    finishLeaves(topic: string, paramsText: string | undefined): void;
+    /**
+     * Leaves a topic's channels now, except those that can share a new join.
+     * @param {string} topic
+     * @param {string} [paramsText] of the new join
+     */
+    finishLeaves(topic: string, paramsText?: string): void;
     getState: () => ConnectionState;
     subscribe: (/** @type {() => void} */ listener: () => void) => () => undefined;
 }

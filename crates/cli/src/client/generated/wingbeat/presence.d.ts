@@ -26,18 +26,18 @@ export type Diff = {
  * channel.join();
  * ```
  *
- * Callbacks receive the same objects that `state` holds. When an entry changes, it's replaced rather than modified.
+ * Callbacks receive the same objects that `state` holds. A change replaces `state` and its entries rather than modifying
+ * them, so a store may keep or freeze them.
  * @template {Topic} [T=any]
  */
 export declare class Presence<T extends Topic = any> {
     /** @type {Channel} */
     channel: Channel;
-    /** @type {Record<string, Entry<T>>} the current presences by key; an object without a prototype */
-    state: Record<string, Entry<T>>;
     /** @type {string | null} the ref of the join to which the latest state belongs */
     joinRef: string | null;
     /**
-     * Creates a presence list. Do this before the channel joins, so that the list receives the initial state.
+     * Creates a presence list. If the channel has already joined, the list starts with the topic's current users, and the
+     * callbacks run for them shortly afterward. That requires the default event names.
      * @param {Channel<T>} channel
      * @param {{events?: {state: string, diff: string}}} [options] `events` sets different names for the state and diff
      *   events.
@@ -48,6 +48,12 @@ export declare class Presence<T extends Topic = any> {
             diff: string;
         };
     });
+    /**
+     * The current presences by key, in an object without a prototype.
+     * @returns {Record<string, Entry<T>>}
+     */
+    get state(): Record<string, Entry<T>>;
+    set state(state: Record<string, Entry<T>>);
     /**
      * Sets the callback that runs when metas are added for a user, replacing any previous one.
      * @param {OnJoin<T>} callback
@@ -81,13 +87,13 @@ export declare class Presence<T extends Topic = any> {
      */
     static syncState(state: Presences, newState: Presences, onJoin?: OnJoin, onLeave?: OnLeave): Record<string, any>;
     /**
-     * Applies a diff to `state` and returns it. If `state` has a prototype, changes and returns a copy instead.
+     * Applies a diff to a copy of `state`, and returns the copy.
      * @param {Presences} state
      * @param {Diff} diff
      * @param {OnJoin} [onJoin]
      * @param {OnLeave} [onLeave]
      */
-    static syncDiff(state: Presences, { joins, leaves }: Diff, onJoin?: OnJoin, onLeave?: OnLeave): Record<string, any>;
+    static syncDiff(state: Presences, diff: Diff, onJoin?: OnJoin, onLeave?: OnLeave): Record<string, any>;
     /**
      * Like the `list` method, but for a presence list that you maintain with `syncState` and `syncDiff`.
      * @template [T=Entry]

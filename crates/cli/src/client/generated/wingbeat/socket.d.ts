@@ -176,8 +176,6 @@ export declare class Socket<R extends Route[] = any> {
     encode: Encode;
     decode: Decode;
     logger: ((...data: any[]) => void) | null;
-    /** @type {Channel[]} */
-    channels: Channel[];
     /** @type {Connection | null} the current connection; messages from older ones are ignored */
     conn: Connection | null;
     /**
@@ -187,6 +185,12 @@ export declare class Socket<R extends Route[] = any> {
      * @param {SocketOptions} [options]
      */
     constructor(endPoint: string, options?: SocketOptions);
+    /**
+     * The channels that have not closed, oldest first. Each change creates a new array.
+     * @returns {Channel[]}
+     */
+    get channels(): Channel[];
+    set channels(channels: Channel[]);
     /**
      * Connects, and keeps reconnecting until you call `disconnect`.
      *
