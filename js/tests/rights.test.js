@@ -84,7 +84,7 @@ for (const { cause, status = "ok", response = MISSING, give = async () => ({}), 
   { cause: "lacks a right", calls: [2, 16] },
   { cause: "lacks a right and cannot renew", status: "error", calls: [16, 16] },
   { cause: "has expired tokens", response: { reason: "token has expired", stale: "token" }, calls: [1, 61] },
-  { cause: "is one too many", response: { reason: "too many channels joined" }, calls: [1, 35] },
+  { cause: "is one too many", response: { reason: "too many channels joined" }, calls: [1, 1] },
   { cause: "gets no token", give: () => Promise.reject(new Error("403")), calls: [1, 35] },
 ]) {
   test(`a join that ${cause} for an hour calls the backend rarely`, async (t) => {

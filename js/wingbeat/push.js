@@ -129,10 +129,14 @@ export class Push {
       this._promises.add(end);
       if (this.event !== "phx_join") return;
       // The join's own timeout stops with each failed attempt to connect, as in phoenix.js.
-      if (this.channel.member.stage === "closed") this.endPromises();
-      else deadline.start(this.timeout, () => end({ status: "timeout", response: {} }));
-      // A socket that tries to connect keeps Node running by itself. After `disconnect`, nothing should.
-      deadline.unref();
+      const { member } = this.channel;
+      const wait = () => {
+        deadline.start(this.timeout, () => (member.join.isDelayed() ? wait() : end({ status: "timeout", response: {} })));
+        // A socket that tries to connect keeps Node running by itself. After `disconnect`, nothing should.
+        deadline.unref();
+      };
+      if (member.stage === "closed") this.endPromises();
+      else wait();
     });
   }
 

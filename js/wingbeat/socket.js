@@ -488,7 +488,7 @@ export class Socket {
   _handleOpen() {
     this._established += 1;
     for (const message of this._buffer.splice(0)) callSafely(() => this.push(message));
-    for (const join of this.joins.all()) join.handleOpen();
+    this.joins.handleOpen();
     this._callbacks.call("open");
   }
 

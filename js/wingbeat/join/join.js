@@ -5,6 +5,7 @@ import { sendable } from "../json.js";
 import { Push } from "../push.js";
 import { Timer } from "../timer.js";
 import { JoinToken } from "../token/join_token.js";
+import { refusalKind } from "../token/refusal.js";
 import { KeptList } from "./kept_list.js";
 import { Members } from "./members.js";
 import { Outbox } from "./outbox.js";
@@ -38,6 +39,10 @@ export class Join {
   _history;
   /** @type {{ref: string | null, isHandedOver: boolean} | undefined} the join that goes on until a repeated one is answered */
   _previous;
+  /** Whether the latest attempt to join has failed. */
+  _hasFailed = false;
+  /** Whether the running attempt has waited in the socket's queue. */
+  _hasQueued = false;
 
   /** @param {string} topic @param {Joins} joins @param {JoinContext} context */
   constructor(topic, joins, context) {
@@ -77,6 +82,11 @@ export class Join {
   /** Whether the application has called `disconnect`. */
   isSocketStopped() {
     return this._context.intent() === "stopped";
+  }
+
+  /** Whether the running attempt gets more time than its timeout, because it has waited in the socket's queue. */
+  isDelayed() {
+    return this._hasQueued && this._isConnected();
   }
 
   holdsPushes() {
@@ -120,6 +130,18 @@ export class Join {
    */
   send() {
     if (!this.hasTopic || !this._isDue() || this._joins.mustWait(this)) return;
+    const { queue } = this._context;
+    queue.add(this.id, this._hasFailed, () => this._takeTurn());
+    if (!queue.isWaiting(this.id)) return;
+    this._hasQueued = true;
+    this.generation += 1;
+    this._request?.cancel();
+  }
+
+  /** Fetches the params and sends the join. Called when the socket's queue allows it. */
+  _takeTurn() {
+    if (this._hasQueued && this.state === "joining") this._request?.restart(this._request.timeout);
+    if (!this.hasTopic || !this._isDue() || this._joins.mustWait(this)) return this._context.queue.remove(this.id);
     const generation = ++this.generation;
     const isCurrent = () => generation === this.generation && this._isDue();
     const handlePayload = (/** @type {any} */ payload) => {
@@ -242,6 +264,9 @@ export class Join {
     this.members.remove(member);
     this.presence.set(member.id, undefined);
     if (this.members.size) return;
+    const { queue } = this._context;
+    if (this.hasTopic && !queue.isSurplus(this.id)) queue.handleVacancy();
+    queue.remove(this.id);
     this.state = "closed";
     this._repetition.reset();
     this._rejoinTimer.reset();
@@ -363,9 +388,16 @@ export class Join {
   _interrupt(state) {
     this.state = state;
     this._previous = undefined;
+    // A join that is left may still have to be sent, for the pushes that wait for it.
+    if (state !== "leaving") this._leaveQueue();
     this._repetition.reset();
     this.token.handleEnd();
     for (const member of this.members.all) member.handleRestart();
+  }
+
+  _leaveQueue() {
+    this._hasQueued = false;
+    this._context.queue.remove(this.id);
   }
 
   /** Starts the timeout of a new `phx_join`. */
@@ -392,6 +424,8 @@ export class Join {
     const unanswered = this._previous ? this.outbox.unanswered() : [];
     const announce = this.members.admit(response, this._previous?.isHandedOver ?? false);
     this.state = "joined";
+    this._hasFailed = false;
+    this._leaveQueue();
     this._previous = undefined;
     this._repetition.reset();
     this._rejoinTimer.handleSuccess();
@@ -410,8 +444,27 @@ export class Join {
     // Send a leave, because the server may still accept a join that has timed out.
     if (status === "timeout") this._cancelRequest();
     if (status === "error") this.members.changeSpeaker();
-    if (status === "timeout" || status === "error") this._retryLater(response?.retry_after_ms);
+    if (status === "timeout" || status === "error") this._retryAfterFailure(response);
+    else this._leaveQueue();
     for (const member of members) member.handleFailure(answer, this._context);
+  }
+
+  /** @param {any} response of the rejection or the timeout */
+  _retryAfterFailure(response) {
+    const { queue } = this._context;
+    const retryAfterMs = response?.retry_after_ms;
+    const isTooFast = response?.reason === "rate_limited" && retryAfterMs > 0;
+    if (isTooFast) queue.handleRateLimit(this.id, retryAfterMs);
+    this._hasFailed = true;
+    if (refusalKind(response) === "too many channels" && this.state !== "leaving") {
+      this._interrupt("errored");
+      // The usual delay gives the server time to end the channel that was left.
+      queue.addSurplus(this.id, () => this._retryLater());
+      return;
+    }
+    // This join may have held the place that another one was denied.
+    if (!isTooFast) queue.handleVacancy();
+    this._retryLater(retryAfterMs);
   }
 
   /** Sends a leave for the join that was sent, and forgets its ref, so that its `phx_close` is ignored. */

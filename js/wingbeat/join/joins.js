@@ -6,6 +6,7 @@
 
 import { identityOf } from "../params.js";
 import { Join } from "./join.js";
+import { JoinQueue } from "./queue.js";
 import { Pace } from "./repetition.js";
 
 /** @import { Heartbeat } from "../connection/heartbeat.js" */
@@ -16,6 +17,7 @@ import { Pace } from "./repetition.js";
 /** The parts of the socket that its joins use. @internal */
 export class JoinContext {
   pace = new Pace();
+  queue = new JoinQueue();
 
   /**
    * @param {Socket} socket
@@ -118,6 +120,11 @@ export class Joins {
   }
 
   // Events of the socket.
+
+  handleOpen() {
+    this._context.queue.handleOpen();
+    for (const join of this.all()) join.handleOpen();
+  }
 
   /** @param {Message} message */
   handleMessage(message) {

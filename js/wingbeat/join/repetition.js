@@ -38,8 +38,10 @@ export class Pace {
 
 /** @internal */
 export class Repetition {
-  /** @type {"idle" | "resting" | "waiting" | "draining" | "pinging" | "joining"} */
+  /** @type {"idle" | "resting" | "queued" | "waiting" | "draining" | "pinging" | "joining"} */
   _stage = "idle";
+  /** Identifies the repeated join in the socket's queue. */
+  _id = Symbol();
   /** Limits all of the waiting. */
   _patience = new Limit(() => this._join.handleProgress());
   /** Limits the resting, and then each attempt to drain. */
@@ -83,7 +85,8 @@ export class Repetition {
       this._patience.start(MAX_WAITING_MS);
       this._limit.start(this._context.pace.take());
     }
-    if (this._stage === "resting" && !this._limit.isOver) return;
+    if (this._stage === "resting" && this._limit.isOver) return this._enterQueue();
+    if (this._stage === "resting" || this._stage === "queued") return;
     if (this._stage !== "draining") {
       this._stage = "waiting";
       const mustWait = this._questions.hasOpen() || this._slow.some((push) => !push.received);
@@ -101,6 +104,18 @@ export class Repetition {
     this._slow = [];
     this._patience.cancel();
     this._limit.cancel();
+    this._context.queue.remove(this._id);
+  }
+
+  _enterQueue() {
+    const { queue } = this._context;
+    this._stage = "queued";
+    queue.add(this._id, false, () => {
+      // The waiting that follows must not keep a place from other topics.
+      queue.remove(this._id);
+      this._stage = "waiting";
+      this._join.handleProgress();
+    });
   }
 
   _drain() {

@@ -191,7 +191,6 @@ export class JoinToken {
     if (kind === "no right" && this._state.phase === "fresh") this._state.backOff("no right");
     else if (kind === "no right" || kind === "revoked token" || kind === "revoked socket") this._state.handleRefusal("no right");
     else if (kind === "invalid token") this._state.handleRefusal("invalid");
-    else if (kind === "too many channels") this._state.handleFailure();
   }
 
   /**

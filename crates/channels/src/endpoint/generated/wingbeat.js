@@ -323,12 +323,16 @@ var Push = class {
 			this._promises ??= new Set();
 			this._promises.add(end);
 			if (this.event !== "phx_join") return;
-			if (this.channel.member.stage === "closed") this.endPromises();
-			else deadline.start(this.timeout, () => end({
-				status: "timeout",
-				response: {}
-			}));
-			deadline.unref();
+			const { member } = this.channel;
+			const wait = () => {
+				deadline.start(this.timeout, () => member.join.isDelayed() ? wait() : end({
+					status: "timeout",
+					response: {}
+				}));
+				deadline.unref();
+			};
+			if (member.stage === "closed") this.endPromises();
+			else wait();
 		});
 	}
 	resend(timeout) {
@@ -2347,7 +2351,6 @@ var JoinToken = class {
 		if (kind === "no right" && this._state.phase === "fresh") this._state.backOff("no right");
 		else if (kind === "no right" || kind === "revoked token" || kind === "revoked socket") this._state.handleRefusal("no right");
 		else if (kind === "invalid token") this._state.handleRefusal("invalid");
-		else if (kind === "too many channels") this._state.handleFailure();
 	}
 	_mayRenewalHelp(kind, isUntried, wasSocketRenewed) {
 		const socketToken = this._context.token;
@@ -2762,6 +2765,7 @@ var Pace = class {
 };
 var Repetition = class {
 	_stage = "idle";
+	_id = Symbol();
 	_patience = new Limit(() => this._join.handleProgress());
 	_limit = new Limit(() => this._join.handleProgress());
 	_slow = [];
@@ -2787,7 +2791,8 @@ var Repetition = class {
 			this._patience.start(MAX_WAITING_MS);
 			this._limit.start(this._context.pace.take());
 		}
-		if (this._stage === "resting" && !this._limit.isOver) return;
+		if (this._stage === "resting" && this._limit.isOver) return this._enterQueue();
+		if (this._stage === "resting" || this._stage === "queued") return;
 		if (this._stage !== "draining") {
 			this._stage = "waiting";
 			if ((this._questions.hasOpen() || this._slow.some((push) => !push.received)) && !this._patience.isOver) return;
@@ -2803,6 +2808,16 @@ var Repetition = class {
 		this._slow = [];
 		this._patience.cancel();
 		this._limit.cancel();
+		this._context.queue.remove(this._id);
+	}
+	_enterQueue() {
+		const { queue } = this._context;
+		this._stage = "queued";
+		queue.add(this._id, false, () => {
+			queue.remove(this._id);
+			this._stage = "waiting";
+			this._join.handleProgress();
+		});
 	}
 	_drain() {
 		if (this._questions.hasOpen()) {
@@ -2873,6 +2888,8 @@ var Join = class {
 	_request;
 	_history;
 	_previous;
+	_hasFailed = false;
+	_hasQueued = false;
 	constructor(topic, joins, context) {
 		this.topic = topic;
 		this._joins = joins;
@@ -2899,6 +2916,9 @@ var Join = class {
 	isSocketStopped() {
 		return this._context.intent() === "stopped";
 	}
+	isDelayed() {
+		return this._hasQueued && this._isConnected();
+	}
 	holdsPushes() {
 		return this._repetition.holdsPushes();
 	}
@@ -2923,6 +2943,16 @@ var Join = class {
 	}
 	send() {
 		if (!this.hasTopic || !this._isDue() || this._joins.mustWait(this)) return;
+		const { queue } = this._context;
+		queue.add(this.id, this._hasFailed, () => this._takeTurn());
+		if (!queue.isWaiting(this.id)) return;
+		this._hasQueued = true;
+		this.generation += 1;
+		this._request?.cancel();
+	}
+	_takeTurn() {
+		if (this._hasQueued && this.state === "joining") this._request?.restart(this._request.timeout);
+		if (!this.hasTopic || !this._isDue() || this._joins.mustWait(this)) return this._context.queue.remove(this.id);
 		const generation = ++this.generation;
 		const isCurrent = () => generation === this.generation && this._isDue();
 		const handlePayload = (payload) => {
@@ -3015,6 +3045,9 @@ var Join = class {
 		this.members.remove(member);
 		this.presence.set(member.id, void 0);
 		if (this.members.size) return;
+		const { queue } = this._context;
+		if (this.hasTopic && !queue.isSurplus(this.id)) queue.handleVacancy();
+		queue.remove(this.id);
 		this.state = "closed";
 		this._repetition.reset();
 		this._rejoinTimer.reset();
@@ -3114,9 +3147,14 @@ var Join = class {
 	_interrupt(state) {
 		this.state = state;
 		this._previous = void 0;
+		if (state !== "leaving") this._leaveQueue();
 		this._repetition.reset();
 		this.token.handleEnd();
 		for (const member of this.members.all) member.handleRestart();
+	}
+	_leaveQueue() {
+		this._hasQueued = false;
+		this._context.queue.remove(this.id);
 	}
 	_startRequest() {
 		this._request?.cancel();
@@ -3143,6 +3181,8 @@ var Join = class {
 		const unanswered = this._previous ? this.outbox.unanswered() : [];
 		const announce = this.members.admit(response, this._previous?.isHandedOver ?? false);
 		this.state = "joined";
+		this._hasFailed = false;
+		this._leaveQueue();
 		this._previous = void 0;
 		this._repetition.reset();
 		this._rejoinTimer.handleSuccess();
@@ -3158,8 +3198,23 @@ var Join = class {
 		this._previous = void 0;
 		if (status === "timeout") this._cancelRequest();
 		if (status === "error") this.members.changeSpeaker();
-		if (status === "timeout" || status === "error") this._retryLater(response?.retry_after_ms);
+		if (status === "timeout" || status === "error") this._retryAfterFailure(response);
+		else this._leaveQueue();
 		for (const member of members) member.handleFailure(answer, this._context);
+	}
+	_retryAfterFailure(response) {
+		const { queue } = this._context;
+		const retryAfterMs = response?.retry_after_ms;
+		const isTooFast = response?.reason === "rate_limited" && retryAfterMs > 0;
+		if (isTooFast) queue.handleRateLimit(this.id, retryAfterMs);
+		this._hasFailed = true;
+		if (refusalKind(response) === "too many channels" && this.state !== "leaving") {
+			this._interrupt("errored");
+			queue.addSurplus(this.id, () => this._retryLater());
+			return;
+		}
+		if (!isTooFast) queue.handleVacancy();
+		this._retryLater(retryAfterMs);
 	}
 	_cancelRequest() {
 		if (this._isConnected() && this.ref !== null) this._sendLeave();
@@ -3183,9 +3238,95 @@ var Join = class {
 		return this._context.socket.isConnected();
 	}
 };
+// js/wingbeat/join/queue.js
+const MAX_RUNNING = 500;
+const MAX_INTERVAL_MS = 1e3;
+const RECOVERY_MS = 1e4;
+var JoinQueue = class {
+	_firstAttempts = new Map();
+	_retries = new Map();
+	_running = new Map();
+	_surplus = new Map();
+	_intervalMs = 0;
+	_dueAt = 0;
+	_timer;
+	add(id, isRetry, start) {
+		this.remove(id);
+		this._endUnusedPace();
+		if (!this._hasWaiting() && this._running.size < MAX_RUNNING && this._delay() <= 0) return this._start(id, start);
+		(isRetry ? this._retries : this._firstAttempts).set(id, start);
+		this._schedule();
+	}
+	remove(id) {
+		this._firstAttempts.delete(id);
+		this._retries.delete(id);
+		this._running.delete(id);
+		this._surplus.delete(id);
+		this._schedule();
+	}
+	isWaiting(id) {
+		return this._firstAttempts.has(id) || this._retries.has(id);
+	}
+	addSurplus(id, retry) {
+		this._surplus.set(id, retry);
+	}
+	isSurplus(id) {
+		return this._surplus.has(id);
+	}
+	handleVacancy() {
+		const [id, retry] = this._surplus.entries().next().value ?? [];
+		if (!id) return;
+		this._surplus.delete(id);
+		retry?.();
+	}
+	handleRateLimit(id, retryAfterMs) {
+		const delay = Math.min(retryAfterMs, MAX_INTERVAL_MS);
+		this._endUnusedPace();
+		const longer = (this._running.get(id) ?? 0) + delay / 2;
+		this._intervalMs = Math.min(Math.max(this._intervalMs, delay, longer), MAX_INTERVAL_MS);
+		this._dueAt = Date.now() + delay;
+	}
+	handleOpen() {
+		this._intervalMs = 0;
+	}
+	_hasWaiting() {
+		return this._firstAttempts.size + this._retries.size > 0;
+	}
+	_endUnusedPace() {
+		if (!this._hasWaiting() && Date.now() - this._dueAt >= RECOVERY_MS) this._intervalMs = 0;
+	}
+	_delay() {
+		if (!this._intervalMs) return 0;
+		this._dueAt = Math.min(this._dueAt, Date.now() + this._intervalMs);
+		return this._dueAt - Date.now();
+	}
+	_start(id, start) {
+		this._running.set(id, this._intervalMs);
+		this._dueAt = Math.max(this._dueAt, Date.now() - 1e3) + this._intervalMs;
+		start();
+	}
+	_schedule() {
+		if (!this._hasWaiting()) {
+			clearTimeout(this._timer);
+			this._timer = void 0;
+		} else if (this._timer === void 0 && this._running.size < MAX_RUNNING) this._timer = setTimeout(() => this._startDue(), Math.max(this._delay(), 0));
+	}
+	_startDue() {
+		while (this._hasWaiting() && this._running.size < MAX_RUNNING && this._delay() <= 0) {
+			const waiting = this._firstAttempts.size > 0 ? this._firstAttempts : this._retries;
+			const [id, start] = waiting.entries().next().value;
+			waiting.delete(id);
+			this._start(id, start);
+		}
+		clearTimeout(this._timer);
+		this._timer = void 0;
+		this._schedule();
+	}
+};
 // js/wingbeat/join/joins.js
 var JoinContext = class {
 	pace = new Pace();
+	queue = new JoinQueue();
 	constructor(socket, token, heartbeat, { intent, report, handleProgress }) {
 		this.socket = socket;
 		this.token = token;
@@ -3247,6 +3388,10 @@ var Joins = class {
 	}
 	hasSuccessor(join) {
 		return Boolean(this._holderOf(join.topic)?.ref);
+	}
+	handleOpen() {
+		this._context.queue.handleOpen();
+		for (const join of this.all()) join.handleOpen();
 	}
 	handleMessage(message) {
 		const joins = this._byTopic.get(message.topic);
@@ -3807,7 +3952,7 @@ var Socket = class {
 	_handleOpen() {
 		this._established += 1;
 		for (const message of this._buffer.splice(0)) callSafely(() => this.push(message));
-		for (const join of this.joins.all()) join.handleOpen();
+		this.joins.handleOpen();
 		this._callbacks.call("open");
 	}
 	_report(reason, cause) {

@@ -87,6 +87,7 @@
     ("wingbeat/join/outbox.d.ts", include_str!("wingbeat/join/outbox.d.ts")),
     ("wingbeat/join/own_presence.d.ts", include_str!("wingbeat/join/own_presence.d.ts")),
     ("wingbeat/join/questions.d.ts", include_str!("wingbeat/join/questions.d.ts")),
+    ("wingbeat/join/queue.d.ts", include_str!("wingbeat/join/queue.d.ts")),
     ("wingbeat/join/repetition.d.ts", include_str!("wingbeat/join/repetition.d.ts")),
     ("wingbeat/json.d.ts", include_str!("wingbeat/json.d.ts")),
     ("wingbeat/load.d.ts", include_str!("wingbeat/load.d.ts")),

@@ -223,7 +223,8 @@ export declare class Channel<T extends Topic = any> {
      * Joins the topic. Call this method only once per channel.
      *
      * After an error or a rejection, the channel keeps trying to rejoin until you leave or the server closes it. The
-     * callbacks of the returned push run for the reply to each attempt.
+     * callbacks of the returned push run for the reply to each attempt. If the socket has too many topics, the next attempt
+     * waits until you leave one. The timeout doesn't run while the join waits for its turn under the server's rate limit.
      *
      * Channels with the same topic and params, ignoring `token`, share one join. A join with different params replaces
      * the earlier join and closes its channels.
