@@ -97,7 +97,7 @@ test("latecomers get their own number of last messages, and the others none", li
   first.channel.push("say", { n: 10 });
   for (const component of [first, ...latecomers]) await component.hears(10);
   assert.deepEqual(latecomers.map(({ heard }) => heard), [[10], range(8, 10), range(5, 10)]);
-  assert.deepEqual([first.heard, first.loads, first.replies.length], [range(1, 10), ["join"], 1]);
+  assert.deepEqual([first.heard, first.loads, first.replies.length], [range(1, 10), ["join"], 2]);
 });
 
 for (const transport of [WebSocket, LongPoll]) {
@@ -118,7 +118,7 @@ for (const transport of [WebSocket, LongPoll]) {
       latecomer.channel.leave();
     }
     await first.hears(said);
-    assert.deepEqual([first.heard, first.loads, first.replies.length], [range(1, said), ["join"], 1]);
+    assert.deepEqual([first.heard, first.loads, first.replies.length], [range(1, said), ["join"], 21]);
     assert.deepEqual((await Promise.all(echoes)).map(({ n }) => n), range(1, said));
   });
 }
@@ -130,7 +130,7 @@ test("a latecomer after a push without a reply costs the others no reload", limi
     first.channel.push("silent", {});
     await Component.mount(socket, "room:shared silent");
   }
-  assert.deepEqual([first.loads, first.replies.length], [["join"], 1]);
+  assert.deepEqual([first.loads, first.replies.length], [["join"], 4]);
 });
 
 test("a heartbeat says whether a topic's channel has handled its pushes", limit, async (t) => {

@@ -61,7 +61,7 @@ test("a second channel silences the first neither by joining nor by leaving", ()
   say(3);
   assert.equal(list.channel.leave().received?.status, "ok");
   say(4);
-  assert.deepEqual(badge.log, ["ok", "load join", 1, 2, 3, 4]);
+  assert.deepEqual(badge.log, ["ok", "load join", 1, 2, "ok", 3, 4]);
   assert.deepEqual(list.log, ["ok", "load join", 3, "closed"]);
   badge.channel.leave();
   latest().reply();
@@ -259,12 +259,12 @@ test("after a gap on a live connection, a channel gets its last messages again",
   latest().say(joins().at(-1)[0], null, "room:1", "phx_history", { state: "gap", at: "@a.5.0" });
   sayStored(6);
   latest().reply();
-  assert.deepEqual(joins().at(-1)[4].phx_history, { last: 2, at: "@a.1.0", self: "me" });
+  assert.deepEqual(joins().at(-1)[4].phx_history, { last: 2 });
   handOver();
-  accept("gap", 4, 2);
+  accept("new", 4, 2);
   for (const n of [5, 6, 7]) sayStored(n);
-  assert.deepEqual(badge.log, ["ok", "load join", 1, "load gap", 6, 7]);
-  assert.deepEqual(inbox.log, ["ok", "load join", 1, "load gap", 5, 6, 7]);
+  assert.deepEqual(badge.log, ["ok", "load join", "ok", 1, "load gap", 6, "ok", 7]);
+  assert.deepEqual(inbox.log, ["ok", "load join", 1, "ok", "load gap", 5, 6, 7]);
 });
 
 test("a channel that leaves a shared join still sends its pushes, and gets their replies", () => {
@@ -331,7 +331,7 @@ test("a gap during a repeated join is not taken for its answer", () => {
   handOver();
   accept("new", 4, 1);
   for (const n of [5, 6]) sayStored(n);
-  assert.deepEqual(first.log, ["ok", "load join", "load gap", 5, 6]);
+  assert.deepEqual(first.log, ["ok", "load join", "load gap", 5, "ok", 6]);
 });
 
 test("a channel that comes during an outage does not get what the others have missed", () => {
@@ -394,4 +394,79 @@ test("the work of unmounting a row doesn't grow with the number of rows", () => 
   latest().reply();
   assert.deepEqual(socket.channels, []);
   assert.ok(reads < 20 * rows.length, `${reads} reads`);
+});
+
+test("a gap that is owed outlasts a lost connection, even if another channel recovers", () => {
+  const socket = connected();
+  const inbox = mount(socket, {}, { history: { last: 2 } });
+  const badge = mount(socket);
+  accept("new", 300);
+  latest().say(joins().at(-1)[0], null, "room:1", "phx_history", { state: "gap", at: "@a.1.0" });
+  latest().drop();
+  mock.timers.tick(100);
+  latest().open();
+  accept("recovered", 1, 1);
+  sayStored(2);
+  latest().reply();
+  assert.deepEqual(joins().map((join) => join[4].phx_history), [{ at: "@a.1.0", self: "me", last: 2 }, { last: 2 }]);
+  handOver();
+  accept("new", 0, 2);
+  for (const n of [1, 2, 3]) sayStored(n);
+  const logs = [inbox, badge].map(({ log }) => log.filter((entry) => entry !== "ok"));
+  assert.deepEqual(logs, [["load join", "load gap", 1, 2, 3], ["load join", "load gap", 2, 3]]);
+});
+
+/** Accepts each heartbeat and join, until the client sends no more. */
+async function acceptAll() {
+  for (let round = 0, answered = 0; answered < latest().sent.length; round++) {
+    assert.ok(round < 50, "the client keeps joining");
+    answered = latest().sent.length;
+    if (latest().events.at(-1) === "phx_join" && joins().length > 1) handOver();
+    latest().reply();
+    await settled();
+  }
+}
+
+test("a channel that is opened in an ok callback shares that reply and the messages after it", () => {
+  const socket = connected();
+  /** @type {ReturnType<typeof mount>[]} */
+  const children = [];
+  socket.channel("room:1").join().receive("ok", () => children.push(mount(socket)));
+  accept("new", 0);
+  sayStored(1);
+  assert.deepEqual([latest().events, children.map(({ log }) => log)], [["phx_join"], [["ok", "load join", 1]]]);
+});
+
+test("callbacks that open a channel at each join cause no loop, and are still told of other joins", async () => {
+  const socket = connected();
+  const oks = [0, 1].map(() => mock.fn(() => mount(socket, async () => ({}))));
+  for (const [index, ok] of oks.entries()) {
+    socket.channel("room:1").join().receive("ok", ok);
+    await acceptAll();
+    assert.equal(joins().length, 3 * (index + 1));
+  }
+  assert.deepEqual(oks.map((ok) => ok.mock.callCount()), [4, 2]);
+  assert.ok(socket.channels.every((channel) => channel.isJoined()));
+});
+
+test("a callback that opens one such channel is told of the join that follows", async () => {
+  const socket = connected();
+  let oks = 0;
+  socket.channel("room:1").join().receive("ok", () => ++oks === 1 && mount(socket, async () => ({})));
+  await acceptAll();
+  assert.deepEqual([joins().length, oks], [2, 2]);
+});
+
+test("rows that mount one by one cause a bounded number of callbacks each", () => {
+  const socket = connected({ heartbeatIntervalMs: 1e9 });
+  joined(socket);
+  const rows = [];
+  for (let ms = 0, answered = 1; ms < 23_000; ms += 10) {
+    if (rows.length < 2000) rows.push(mount(socket));
+    mock.timers.tick(10);
+    for (; answered < latest().sent.length; answered++) latest().reply();
+  }
+  const oks = rows.flatMap(({ log }) => log.filter((entry) => entry === "ok")).length;
+  assert.ok(rows.every(({ channel }) => channel.isJoined()));
+  assert.ok(oks < 30 * rows.length, `${oks} callbacks`);
 });

@@ -182,8 +182,9 @@ export class Channel {
    * callbacks of the returned push run for the reply to each attempt. If the socket has too many topics, the next attempt
    * waits until you leave one. The timeout doesn't run while the join waits for its turn under the server's rate limit.
    *
-   * Channels with the same topic and params, ignoring `token`, share one join. A join with different params replaces
-   * the earlier join and closes its channels.
+   * Channels with the same topic and params, ignoring `token`, share one join. If a later one makes the client repeat
+   * the join, the `ok` callbacks of all of them run, because the server's channel has started afresh. A join with
+   * different params replaces the earlier join and closes its channels.
    * @param {number} [timeout] How long to wait for a reply, in milliseconds. Default: the socket's `timeout`.
    * @returns {Push<T["join"]>}
    */

@@ -28,7 +28,7 @@ export class Cursor {
   _at;
   /** @type {string | undefined} */
   _self;
-  /** @type {{isOwnPosition: boolean, isOwn: boolean, kind?: JoinKind} | undefined} the join whose answer is due */
+  /** @type {{isOwnPosition: boolean, isOwn: boolean, endsGap: boolean, kind?: JoinKind} | undefined} the join whose answer is due */
   _request;
   /**
    * @type {{left: number, keeps: number, after?: string | undefined} | undefined} the running replay. Of the `left`
@@ -79,6 +79,8 @@ export class Cursor {
 
   /** The `phx_history` of a join for this channel alone. @returns {History | undefined} */
   request() {
+    // After a gap, the position may belong to a log that is lost. A server takes a later one for a sign that it lags.
+    if (this._behind === "gap") return { last: this._last() };
     return this._option || this._at ? this._ownRequest() : undefined;
   }
 
@@ -92,7 +94,8 @@ export class Cursor {
   /** Called when a join is sent. @param {History | undefined} request its `phx_history` */
   handleRequest(request) {
     const isOwnPosition = request?.at === this._at;
-    this._request = { isOwnPosition, isOwn: isOwnPosition && (request?.last ?? 0) === this._last() };
+    const endsGap = this._behind === "gap" && !isPosition(request?.at) && (request?.last ?? 0) >= this._last();
+    this._request = { isOwnPosition, isOwn: isOwnPosition && (request?.last ?? 0) === this._last(), endsGap };
   }
 
   /** Called when the server has accepted the join. @param {JoinKind} kind */
@@ -102,7 +105,8 @@ export class Cursor {
 
   handleInterruption() {
     this._replay = undefined;
-    this._behind = undefined;
+    // The next join starts from the position, so it replays what the channel lacks. But a gap is still owed.
+    if (this._behind === "replay") this._behind = undefined;
     if (this.isOptedOut()) this._at = undefined;
   }
 
@@ -117,13 +121,14 @@ export class Cursor {
       // This is a later gap. If a repeated join is on its way, that join has an outdated position.
       if (request) request.isOwnPosition = false;
       if (answer.state === "gap" && this._last() > 0 && this.position()) {
-        // The answer to a join with the present position reports the gap again.
+        // The channel loads when a further join has brought its last messages.
         this._behind = "gap";
         return answer;
       }
       return this._startAt(answer, answer.state, Infinity);
     }
     this._request = undefined;
+    if (this._behind === "gap") return request.endsGap ? this._startAt(answer, "gap", this._last()) : undefined;
     if (request.kind === "repeated" || request.kind === "handover") {
       return this._continue(answer, request.kind === "handover", request.isOwnPosition);
     }
@@ -177,7 +182,6 @@ export class Cursor {
       this._startAt(answer, answer.state, 0);
       return undefined;
     }
-    if (this._behind === "gap" && !isOwnPosition) return undefined;
     const hasAll = isHandover && !this.isBehind() && !this._replay;
     if (!hasAll && isOwnPosition && answer.state === "gap") return this._startAt(answer, "gap", this._last());
     if (hasAll || !isAfter(answer.at, position)) this._resume(answer);

@@ -93,6 +93,11 @@ export class Join {
     return this._repetition.holdsPushes();
   }
 
+  /** The number of channels that share the join. */
+  size() {
+    return this.members.size;
+  }
+
   hasLatecomers() {
     return this.members.hasLatecomers();
   }
@@ -175,7 +180,7 @@ export class Join {
     if (isFirstToken) this.members.clearSpeakers();
     if (token) this.payload = other.payload;
     // A join that is on its way without a token may get fewer permissions than the token grants.
-    const isJoining = this.state === "joining" || this._repetition.isJoining();
+    const isJoining = this.state === "joining" || this._repetition.isJoining() || this.members.canShareReply();
     const canShareRequest = isJoining && (!token || Boolean(this._request?.payload.token));
     other.outbox.moveTo(this.outbox);
     other.presence.moveTo(this.presence);

@@ -80,6 +80,7 @@ export class Joins {
   claimTopic(join) {
     const holder = this._holderOf(join.topic);
     if (!holder) return this._giveTopic(join);
+    for (const member of join.members.all) holder.members.handleOpened(member);
 
     const generation = ++join.generation;
     const isCurrent = () => generation === join.generation && (join.state === "joining" || join.state === "leaving");

@@ -58,6 +58,10 @@ export class Member {
   _stage = "unused";
   _hasJoined = false;
   _hasWarned = false;
+  /** Whether a callback of this channel has answered a join by opening another channel for the topic. */
+  hasOpenedChannel = false;
+  /** How many joins in a row have led to this channel, each through a channel that a callback for the previous one has opened. */
+  depth = 0;
   /** @type {Message | undefined} a replayed binary message, whose position comes in the next event */
   _binary;
 
@@ -139,7 +143,7 @@ export class Member {
   announce(kind, response) {
     if (this._stage !== "joined") return;
     // With a position, the `phx_history` event that follows says whether the channel has missed anything.
-    const mustLoad = !this.cursor.position() || this.cursor.isOptedOut();
+    const mustLoad = kind !== "handover" && (!this.cursor.position() || this.cursor.isOptedOut());
     this._settle({ status: "ok", response });
     if (this.state !== "joined") return;
     if (mustLoad) this.channel.requestLoad(kind === "first" ? "join" : "rejoin");

@@ -7,7 +7,14 @@ import { widestRequest } from "./cursor.js";
 
 /** @import { History } from "../channel.js" */
 /** @import { Message } from "../serializer.js" */
+/** @import { JoinKind } from "./cursor.js" */
 /** @import { Member } from "./member.js" */
+
+/**
+ * A callback that opens a channel at each join may cause another join, and so a loop. From this many such joins in a row,
+ * the channels that have opened others aren't told.
+ */
+const MAX_DEPTH = 2;
 
 /** @internal */
 export class Members {
@@ -19,6 +26,8 @@ export class Members {
   _speakers = new Roster();
   /** @type {Map<symbol, Member>} the members that may need another join, so that a leave need not ask all of them */
   _candidates = new Map();
+  /** @type {{member: Member, depth: number, canShare: boolean} | undefined} the channel whose callbacks for a join are running */
+  _announcing;
 
   get all() {
     return this._members.all;
@@ -95,12 +104,52 @@ export class Members {
    * @param {boolean} isHandover whether the server has confirmed that no message was lost since the previous join
    */
   admit(response, isHandover) {
-    const admitted = this.all.map((member) => ({ member, kind: member.admit(isHandover) }));
+    let depth = Infinity;
+    for (const member of this.all) {
+      if (member.stage === "next") depth = Math.min(depth, member.depth);
+      // A join after an interruption is not the result of a callback.
+      if (member.stage === "joining") depth = 0;
+    }
+    if (depth === Infinity) depth = 0;
+    const admitted = this._admitEach(this.all, isHandover);
     return () => {
-      for (const { member, kind } of admitted) {
-        if (kind && kind !== "handover") member.announce(kind, admitted.length > 1 ? copyOf(response) : response);
-      }
+      this._announce(admitted, response, depth, true);
+      const opened = this.all.filter(({ stage }) => stage === "next");
+      this._announce(this._admitEach(opened, false), response, depth, false);
     };
+  }
+
+  /** Whether a channel that comes now can have the latest reply, because nothing else of that join has arrived yet. */
+  canShareReply() {
+    return this._announcing?.canShare ?? false;
+  }
+
+  /** Called when the application joins the topic with another channel. @param {Member} member */
+  handleOpened(member) {
+    if (!this._announcing) return;
+    this._announcing.member.hasOpenedChannel = true;
+    member.depth = this._announcing.depth + 1;
+  }
+
+  /** @param {Member[]} members @param {boolean} isHandover */
+  _admitEach(members, isHandover) {
+    return members.map((member) => ({ member, kind: member.admit(isHandover) }));
+  }
+
+  /**
+   * @param {{member: Member, kind: JoinKind | undefined}[]} admitted
+   * @param {any} response
+   * @param {number} depth
+   * @param {boolean} canShare
+   */
+  _announce(admitted, response, depth, canShare) {
+    for (const { member, kind } of admitted) {
+      if (!kind || (depth >= MAX_DEPTH && member.hasOpenedChannel)) continue;
+      this._announcing = { member, depth, canShare };
+      // A callback may change the response, and a channel that it opens needs the original.
+      member.announce(kind, copyOf(response));
+    }
+    this._announcing = undefined;
   }
 
   /** Passes a message to each channel. An error in one does not affect the others. @param {Message} message */

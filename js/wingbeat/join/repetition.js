@@ -21,18 +21,21 @@ const MAX_DRAINING_MS = 1000;
 /** By default, a server allows a client 50 joins per second, and bursts of 500. Other topics need their share. */
 const INTERVAL_MS = 50;
 const BURST = 100;
+/** Each join runs the callbacks of all its channels. It counts once for this many, so that the work per second has a limit. */
+const CHANNELS_PER_JOIN = 100;
 
 /** Limits the rate of a socket's repeated joins, as when the user scrolls through rows that use one topic. @internal */
 export class Pace {
   /** When the joins so far would have been sent at one per interval, by `Date.now`. */
   _paidUntil = 0;
 
-  /** Counts a join, and returns how many milliseconds it must wait. */
-  take() {
+  /** Counts a join, and returns how many milliseconds it must wait. @param {number} channels how many share it */
+  take(channels) {
     const now = Date.now();
-    // The upper bound is for a clock that was set back.
-    this._paidUntil = Math.min(Math.max(this._paidUntil, now), now + (BURST + 20) * INTERVAL_MS) + INTERVAL_MS;
-    return this._paidUntil - now - BURST * INTERVAL_MS;
+    // The upper bound is for a clock that was set back, and keeps a latecomer from waiting much longer than a second.
+    const start = Math.min(Math.max(this._paidUntil, now), now + (BURST + 20) * INTERVAL_MS);
+    this._paidUntil = start + INTERVAL_MS * Math.ceil(channels / CHANNELS_PER_JOIN);
+    return start + INTERVAL_MS - now - BURST * INTERVAL_MS;
   }
 }
 
@@ -54,7 +57,7 @@ export class Repetition {
   _pings = 0;
 
   /**
-   * @param {Pick<Join, "topic" | "hasLatecomers" | "repeat" | "handleProgress">} join
+   * @param {Pick<Join, "topic" | "size" | "hasLatecomers" | "repeat" | "handleProgress">} join
    * @param {Outbox} outbox
    * @param {Questions} questions
    * @param {JoinContext} context
@@ -83,7 +86,7 @@ export class Repetition {
     if (this._stage === "idle") {
       this._stage = "resting";
       this._patience.start(MAX_WAITING_MS);
-      this._limit.start(this._context.pace.take());
+      this._limit.start(this._context.pace.take(this._join.size()));
     }
     if (this._stage === "resting" && this._limit.isOver) return this._enterQueue();
     if (this._stage === "resting" || this._stage === "queued") return;

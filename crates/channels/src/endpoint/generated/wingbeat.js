@@ -909,6 +909,7 @@ var Cursor = class {
 		return this.isBehind() || replay !== void 0 && (replay.keeps < replay.left || replay.after !== void 0);
 	}
 	request() {
+		if (this._behind === "gap") return { last: this._last() };
 		return this._option || this._at ? this._ownRequest() : void 0;
 	}
 	isServedBy(request) {
@@ -918,9 +919,11 @@ var Cursor = class {
 	}
 	handleRequest(request) {
 		const isOwnPosition = request?.at === this._at;
+		const endsGap = this._behind === "gap" && !isPosition(request?.at) && (request?.last ?? 0) >= this._last();
 		this._request = {
 			isOwnPosition,
-			isOwn: isOwnPosition && (request?.last ?? 0) === this._last()
+			isOwn: isOwnPosition && (request?.last ?? 0) === this._last(),
+			endsGap
 		};
 	}
 	handleJoined(kind) {
@@ -928,7 +931,7 @@ var Cursor = class {
 	}
 	handleInterruption() {
 		this._replay = void 0;
-		this._behind = void 0;
+		if (this._behind === "replay") this._behind = void 0;
 		if (this.isOptedOut()) this._at = void 0;
 	}
 	handleState(answer) {
@@ -942,6 +945,7 @@ var Cursor = class {
 			return this._startAt(answer, answer.state, 1e400);
 		}
 		this._request = void 0;
+		if (this._behind === "gap") return request.endsGap ? this._startAt(answer, "gap", this._last()) : void 0;
 		if (request.kind === "repeated" || request.kind === "handover") return this._continue(answer, request.kind === "handover", request.isOwnPosition);
 		const hasMissed = this._at !== void 0 || request.kind === "rejoin" && answer.kept !== false;
 		if (answer.state === "recovered" && request.isOwnPosition) return this._startAt(answer, "recovered", 1e400);
@@ -976,7 +980,6 @@ var Cursor = class {
 			this._startAt(answer, answer.state, 0);
 			return;
 		}
-		if (this._behind === "gap" && !isOwnPosition) return void 0;
 		const hasAll = isHandover && !this.isBehind() && !this._replay;
 		if (!hasAll && isOwnPosition && answer.state === "gap") return this._startAt(answer, "gap", this._last());
 		if (hasAll || !isAfter(answer.at, position)) this._resume(answer);
@@ -1069,6 +1072,8 @@ var Member = class {
 	_stage = "unused";
 	_hasJoined = false;
 	_hasWarned = false;
+	hasOpenedChannel = false;
+	depth = 0;
 	_binary;
 	constructor(channel, join) {
 		this.channel = channel;
@@ -1118,7 +1123,7 @@ var Member = class {
 	}
 	announce(kind, response) {
 		if (this._stage !== "joined") return;
-		const mustLoad = !this.cursor.position() || this.cursor.isOptedOut();
+		const mustLoad = kind !== "handover" && (!this.cursor.position() || this.cursor.isOptedOut());
 		this._settle({
 			status: "ok",
 			response
@@ -2414,11 +2419,13 @@ var Roster = class {
 	}
 };
 // js/wingbeat/join/members.js
+const MAX_DEPTH = 2;
 var Members = class {
 	_members = new Roster();
 	_speaker;
 	_speakers = new Roster();
 	_candidates = new Map();
+	_announcing;
 	get all() {
 		return this._members.all;
 	}
@@ -2468,13 +2475,44 @@ var Members = class {
 		return request;
 	}
 	admit(response, isHandover) {
-		const admitted = this.all.map((member) => ({
+		let depth = 1e400;
+		for (const member of this.all) {
+			if (member.stage === "next") depth = Math.min(depth, member.depth);
+			if (member.stage === "joining") depth = 0;
+		}
+		if (depth === 1e400) depth = 0;
+		const admitted = this._admitEach(this.all, isHandover);
+		return () => {
+			this._announce(admitted, response, depth, true);
+			const opened = this.all.filter(({ stage }) => stage === "next");
+			this._announce(this._admitEach(opened, false), response, depth, false);
+		};
+	}
+	canShareReply() {
+		return this._announcing?.canShare ?? false;
+	}
+	handleOpened(member) {
+		if (!this._announcing) return;
+		this._announcing.member.hasOpenedChannel = true;
+		member.depth = this._announcing.depth + 1;
+	}
+	_admitEach(members, isHandover) {
+		return members.map((member) => ({
 			member,
 			kind: member.admit(isHandover)
 		}));
-		return () => {
-			for (const { member, kind } of admitted) if (kind && kind !== "handover") member.announce(kind, admitted.length > 1 ? copyOf(response) : response);
-		};
+	}
+	_announce(admitted, response, depth, canShare) {
+		for (const { member, kind } of admitted) {
+			if (!kind || depth >= MAX_DEPTH && member.hasOpenedChannel) continue;
+			this._announcing = {
+				member,
+				depth,
+				canShare
+			};
+			member.announce(kind, copyOf(response));
+		}
+		this._announcing = void 0;
 	}
 	deliver(message, recipients = this.all) {
 		const isShared = recipients.length > 1;
@@ -2755,12 +2793,14 @@ var Questions = class {
 const MAX_WAITING_MS = 6e4;
 const MAX_DRAINING_MS = 1e3;
 const INTERVAL_MS = 50;
+const CHANNELS_PER_JOIN = 100;
 var Pace = class {
 	_paidUntil = 0;
-	take() {
+	take(channels) {
 		const now = Date.now();
-		this._paidUntil = Math.min(Math.max(this._paidUntil, now), now + 6e3) + INTERVAL_MS;
-		return this._paidUntil - now - 5e3;
+		const start = Math.min(Math.max(this._paidUntil, now), now + 6e3);
+		this._paidUntil = start + INTERVAL_MS * Math.ceil(channels / CHANNELS_PER_JOIN);
+		return start + INTERVAL_MS - now - 5e3;
 	}
 };
 var Repetition = class {
@@ -2789,7 +2829,7 @@ var Repetition = class {
 		if (this._stage === "idle") {
 			this._stage = "resting";
 			this._patience.start(MAX_WAITING_MS);
-			this._limit.start(this._context.pace.take());
+			this._limit.start(this._context.pace.take(this._join.size()));
 		}
 		if (this._stage === "resting" && this._limit.isOver) return this._enterQueue();
 		if (this._stage === "resting" || this._stage === "queued") return;
@@ -2922,6 +2962,9 @@ var Join = class {
 	holdsPushes() {
 		return this._repetition.holdsPushes();
 	}
+	size() {
+		return this.members.size;
+	}
 	hasLatecomers() {
 		return this.members.hasLatecomers();
 	}
@@ -2978,7 +3021,7 @@ var Join = class {
 		const { token } = Object(other.payload);
 		if (Boolean(token) && !Object(this.payload).token) this.members.clearSpeakers();
 		if (token) this.payload = other.payload;
-		const canShareRequest = (this.state === "joining" || this._repetition.isJoining()) && (!token || Boolean(this._request?.payload.token));
+		const canShareRequest = (this.state === "joining" || this._repetition.isJoining() || this.members.canShareReply()) && (!token || Boolean(this._request?.payload.token));
 		other.outbox.moveTo(this.outbox);
 		other.presence.moveTo(this.presence);
 		const members = other.members.all;
@@ -3363,6 +3406,7 @@ var Joins = class {
 	claimTopic(join) {
 		const holder = this._holderOf(join.topic);
 		if (!holder) return this._giveTopic(join);
+		for (const member of join.members.all) holder.members.handleOpened(member);
 		const generation = ++join.generation;
 		const isCurrent = () => generation === join.generation && (join.state === "joining" || join.state === "leaving");
 		const fail = (error) => join.state === "leaving" ? join.finishLeave() : join.failParams(error);
