@@ -269,24 +269,31 @@ pub fn add_forwarder<C: Channel>(cx: &Context<C>, forwarder: Weak<dyn PushForwar
     post::report(&cx.client.connection, ChannelCommand::AddForwarder(cx.instance, forwarder));
 }
 
-/// Tells whether this node has learnt of a logout or a kick of a client that is connected to another node.
+/// Tells whether this node has learned of a logout or a kick of a client, on any thread. Only later ones count.
 #[derive(Debug)]
 pub struct RemovalCheck {
     socket_id: Box<str>,
+    session: SessionId,
     checked: CheckedUpTo,
 }
 
 impl RemovalCheck {
-    /// Only later logouts and kicks count.
+    /// The check for a client of another node. Only that node knows the client's session, so after the logout of one
+    /// session, it withdraws the client's calls itself.
     pub fn new(endpoint: &EndpointHandle, socket_id: &str) -> Self {
-        Self { socket_id: socket_id.into(), checked: endpoint.pubsub().access().removals.up_to_now() }
+        let checked = endpoint.pubsub().access().removals.up_to_now();
+        Self { socket_id: socket_id.into(), session: SessionId::UNKNOWN, checked }
     }
 
-    /// Whether the client's user was logged out everywhere, or kicked from `topic`. After the logout of one session,
-    /// the client's own worker withdraws its calls.
+    /// The check for the client of a channel; `None` if its socket has no id.
+    pub fn of<C: Channel>(cx: &Context<C>) -> Option<Self> {
+        Some(Self { session: cx.client.session.get(), ..Self::new(cx.endpoint(), cx.socket_id()?) })
+    }
+
+    /// Whether the client was logged out, or kicked from `topic`.
     pub fn is_removed(&self, endpoint: &EndpointHandle, topic: &str) -> bool {
         let removals = &endpoint.pubsub().access().removals;
-        removals.find(Some(&self.socket_id), SessionId::UNKNOWN, Some(topic), &self.checked).is_some()
+        removals.find(Some(&self.socket_id), self.session, Some(topic), &self.checked).is_some()
     }
 }
 

@@ -82,7 +82,7 @@ impl LinePlace {
 impl LocalLine {
     pub(crate) fn new(slot: Arc<RoomSlot>, member: u64, recipient: Recipient, cx: &Context<impl Channel>) -> Self {
         let endpoint = cx.endpoint().clone();
-        let removal = cx.socket_id().map(|socket_id| RemovalCheck::new(&endpoint, socket_id));
+        let removal = RemovalCheck::of(cx);
         Self { slot, member, recipient, endpoint, removal, state: Mutex::default() }
     }
 
