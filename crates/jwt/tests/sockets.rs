@@ -1,6 +1,6 @@
 //! Tests a server whose `connect` verifies the tokens of a provider, over real connections.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use jsonwebtoken::Algorithm::{ES256, RS256};
 use serde_json::{Value, json};
@@ -16,9 +16,9 @@ struct Claims {
     sub: String,
 }
 
+#[derive(PartialEq)]
 struct User {
     sub: String,
-    expires_at: SystemTime,
 }
 
 impl Socket for User {
@@ -30,15 +30,11 @@ impl Socket for User {
         // All tests share the log. The span shows which lines belong to this client.
         let span = tracing::info_span!("client", case = params.get("case"));
         let verified = cx.state().verify::<Claims>(params.get("token")).instrument(span).await?;
-        Ok(Self { sub: verified.claims.sub, expires_at: verified.expires_at })
+        cx.login(&verified.validity, Self { sub: verified.claims.sub })
     }
 
     fn id(&self) -> Option<String> {
         Some(format!("users:{}", self.sub))
-    }
-
-    fn expires_at(&self) -> Option<SystemTime> {
-        Some(self.expires_at)
     }
 }
 
