@@ -12,8 +12,8 @@ use wingbeat::token::{SignOptions, TokenError, VerifyOptions};
 use wingbeat_testkit::Folder;
 
 const SECRET: &str = "a secret of the tests, which is long enough for a JWT";
+const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(60 * 60);
-/// The default lifetime of a token.
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The purpose of the tokens. A token that was signed for another purpose is rejected.
@@ -102,14 +102,15 @@ enum TokenKind {
 impl TokenKind {
     const ALL: [Self; 2] = [Self::Wingbeat, Self::Jwt];
 
-    /// Returns the params with a new token for Ada, which is valid for a day.
+    /// Returns the params with a new token for Ada, which is valid for an hour.
     fn login(self, endpoint: &TestEndpoint, session: Option<&str>) -> Value {
         let token = match self {
             Self::Wingbeat => {
-                let options = session.map_or(SignOptions::DEFAULT, |id| SignOptions::DEFAULT.with_session(id));
+                let options = SignOptions::DEFAULT.with_max_age(HOUR);
+                let options = session.map_or(options, |session| options.with_session(session));
                 endpoint.handle().tokens().sign_with(SALT, &User { name: "Ada".into() }, options).unwrap()
             }
-            Self::Jwt => jwt::sign(SECRET, &json!({ "sub": "Ada", "sid": session }), DAY).unwrap(),
+            Self::Jwt => jwt::sign(SECRET, &json!({ "sub": "Ada", "sid": session }), HOUR).unwrap(),
         };
         json!({ "token": token })
     }
@@ -143,11 +144,11 @@ async fn a_socket_ends_when_its_token_expires() {
         let endpoint = TestEndpoint::start(endpoint());
         let params = kind.login(&endpoint, None);
         let signed_at = Instant::now();
-        endpoint.run(sleep(HOUR)).await;
+        endpoint.run(sleep(10 * MINUTE)).await;
         let ada = kind.connect(&endpoint, &params).await.unwrap();
         assert_eq!(u16::from(ada.closed().await), 1001);
         let lifetime = signed_at.elapsed();
-        assert!(lifetime.abs_diff(DAY) <= Duration::from_secs(1), "{kind:?}: {lifetime:?}");
+        assert!(lifetime.abs_diff(HOUR) <= Duration::from_secs(1), "{kind:?}: {lifetime:?}");
         endpoint.run(sleep(Duration::from_secs(1))).await;
         kind.assert_refused(&endpoint, &params, "token has expired").await;
     }
@@ -162,7 +163,7 @@ async fn a_channel_keeps_what_a_push_has_set_through_ten_renewals() {
     let vote = poll.push("soup", json!({}));
     assert_reply!(poll, vote, "ok", { "previous": null });
     for _ in 0..10 {
-        endpoint.run(sleep(DAY - HOUR)).await;
+        endpoint.run(sleep(HOUR - MINUTE)).await;
         ada.reauth(kind.login(&endpoint, None), None).await.unwrap();
     }
     refute_push!(poll, "phx_error");
