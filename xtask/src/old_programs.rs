@@ -31,6 +31,12 @@ const BREAKS: &[Break] = &[
     Break { step: "If you enable revocations without a broker or a state file", edits: &[] },
     Break { step: "If you call `EndpointHandle::revoke` on a server with a state file", edits: &[] },
     Break { step: "If your socket has `expires_at` and `id` but no `reauth`**, it now reconnects", edits: &[] },
+    Break { step: "If a test advances a paused clock", edits: &[] },
+    Break { step: "If several channels share a topic", edits: &[] },
+    Break { step: "If you pass a function directly as `onLoad`", edits: &[] },
+    Break { step: "If an async `onLoad` callback can reject", edits: &[] },
+    Break { step: "If a `watchAnswers` callback throws an error with a 4xx status", edits: &[] },
+    Break { step: "If you ignore the result of `Presence.syncDiff`", edits: &[] },
 ];
 
 /// Compiles the release's examples and pages. Each example and each page counts as one test. Warnings are allowed.
