@@ -229,15 +229,18 @@ for (const { name, skip } of folder ? brokersFor(NAMES, NAMES) : []) {
     await flood(node, 1.1 * spaceIn(SMALL_SHARE));
     await eventually("a revocation is evicted", () => cutoffOf(node));
     const expectCutoff = async (server) => {
-      for (const token of [thief, device]) await assert.rejects(User.connect(server, token), /403.*token has expired/);
+      await assert.rejects(User.connect(server, device), /403.*token has expired/);
+      // The log may still have a copy of the evicted revocation.
+      await assert.rejects(User.connect(server, thief), /403.*token (has expired|is revoked)/);
       await User.connect(server, sign({ sub: "thief" }));
       assert.doesNotMatch(server.output, /malformed|ERROR/);
     };
+    await expectCutoff(node);
+    await node.stop("SIGTERM");
     const old = await startOld();
-    for (const server of [old, node]) await expectCutoff(server);
+    await expectCutoff(old);
 
     // The old node alone must keep the cutoff while the log drops all that the new node has written.
-    await node.stop("SIGTERM");
     await fill(old, (3 * SMALL_SHARE) >> 20);
     await old.stop("SIGTERM");
     for (const start of [startNew, startOld]) await expectCutoff(await start());

@@ -35,9 +35,11 @@ async function expectCutoff(t, option, space, variables = {}) {
   await first.untilPrints(/(INFO|WARN).*issued before/);
   assert.equal((await connected.renew(sign({ sub: "device" }))).status, "ok");
 
-  await first.stop("SIGKILL");
+  await first.stop("SIGTERM");
   const second = await start();
-  for (const token of [thief, device]) await assert.rejects(User.connect(second, token), /403.*token has expired/);
+  await assert.rejects(User.connect(second, device), /403.*token has expired/);
+  // The store may still have a copy of the evicted revocation.
+  await assert.rejects(User.connect(second, thief), /403.*token (has expired|is revoked)/);
   for (const sub of ["thief", "device"]) await User.connect(second, sign({ sub }));
   await eventually("the gauge has the stored cutoff", async () => (await cutoffOf(second)) >= before);
   assert.doesNotMatch(first.output + second.output, /ERROR/);

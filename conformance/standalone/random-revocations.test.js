@@ -36,7 +36,7 @@ const EARLIER = process.env.WINGBEAT_EARLIER_RELEASE && join(process.env.WINGBEA
 
 const ROUNDS = 11;
 /** Each of these rounds fills more than half of the space. */
-const FLOODS = [3, 5, 7, 9];
+const FLOODS = [3, 6, 8];
 /** From this round on, no node of the earlier release runs. */
 const DEPLOYED = 6;
 

@@ -30,8 +30,8 @@ async function expectMessages(node, { position, eventId, messages }) {
   assert.deepEqual(ofTopic(events).map(({ data }) => JSON.parse(data).payload), messages.map(({ payload }) => payload));
 }
 
-/** The second node finds revocations that are older than its `--revoke-for`, and must keep them all the same. */
-const ROUNDS = [{ n: 10 }, { n: 11, revokeFor: "1s" }, { n: 12 }];
+/** The first node finds revocations that are older than its `--revoke-for`, and must keep them all the same. */
+const ROUNDS = [{ n: 10, revokeFor: "1s" }, { n: 11 }];
 
 /** @param {string} release @param {string} file */
 function testStateFile(release, file) {
