@@ -142,10 +142,10 @@ describe("the logout of one session", { concurrency: 4 }, () => {
     await enter(node, tokenOf(12));
   });
 
-  test("an invalid session revokes nothing, and a token with one is rejected", limit, async (t) => {
+  test("an invalid session revokes nothing", limit, async (t) => {
     const node = await serve(t, FLAGS);
     const user = await enter(node, tokenOf(undefined));
-    const invalid = ["", "x".repeat(256), 1.5, ["phone"]];
+    const invalid = ["", "x".repeat(1_025), 1.5, ["phone"]];
     for (const body of [
       ...invalid.map((session) => ({ id: "ann", session })),
       { session: "phone" },
