@@ -50,7 +50,12 @@ const ignore = () => {};
  * @returns {Record<string, any>}
  * @internal
  */
-export const table = (entries) => Object.assign(Object.create(null), entries);
+export function table(entries) {
+  const copy = Object.create(null);
+  // A diff may copy the whole list, and `Object.assign` is slower than this loop.
+  for (const key of Object.keys(entries ?? copy)) copy[key] = entries?.[key];
+  return copy;
+}
 
 /**
  * @param {Entry} entry

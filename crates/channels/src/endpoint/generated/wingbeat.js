@@ -70,7 +70,11 @@ function throwLater(error) {
 	});
 }
 const ignore$1 = () => {};
-const table = (entries) => Object.assign(Object.create(null), entries);
+function table(entries) {
+	const copy = Object.create(null);
+	for (const key of Object.keys(entries ?? copy)) copy[key] = entries?.[key];
+	return copy;
+}
 function metasBeyond({ metas }, others) {
 	const refs = new Set(others.metas.map(({ phx_ref }) => phx_ref));
 	return metas.filter(({ phx_ref }) => !refs.has(phx_ref));
