@@ -82,7 +82,7 @@ impl UserClaims {
         Ok(Self {
             sub: user_id(user).map_err(named(&names.user))?,
             issued_at: raw.iat.map(|iat| issued_at(iat.get())).transpose().map_err(named("iat"))?,
-            session: raw.sid.and_then(text),
+            session: raw.sid.and_then(text).filter(|sid| !sid.is_empty()),
             expires_at,
             rare: RareClaims::read(json, raw.info, names)?,
             rules: rules(raw.topics.map_or("{}", as_map)).map_err(named("topics"))?,

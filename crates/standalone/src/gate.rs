@@ -165,7 +165,15 @@ mod tests {
     fn allowing(pattern: &str) -> AccessRules {
         let allowed = vec![TopicRule::of_server(pattern, Rights::JOIN).unwrap()];
         let names = ClaimNames::new("sub", &allowed);
-        AccessRules { verifier: None, names, revoke_for: None, public: Vec::new(), allowed, max_push_bytes: 0 }
+        AccessRules {
+            verifier: None,
+            names,
+            revoke_for: None,
+            has_api_key: false,
+            public: Vec::new(),
+            allowed,
+            max_push_bytes: 0,
+        }
     }
 
     fn token(rules: &AccessRules, mut claims: Value) -> UserClaims {

@@ -17,7 +17,7 @@ use crate::token::{TokenError, Validity};
 /// What `connect` has told the server about a client's credentials. It is dropped when the connection opens.
 #[derive(Default)]
 pub(crate) struct Login {
-    /// `None` if `connect` has not called `ConnectInfo::login`, and so checks revocations by itself.
+    /// `None` if `connect` has not called `ConnectInfo::login`, so the server checks no revocations.
     pub(crate) token: Option<LoginToken>,
     pub(crate) session: SessionId,
 }

@@ -10,17 +10,19 @@
 //! A [*revocation*](revocations) makes tokens invalid, and is stored. A [*removal*](removal) ends connections or
 //! channels that are open now, and is remembered for a minute. Both name a user and a [`Scope`].
 //!
-//! **A login** is described step by step in [`login`]. `handle/revocations.rs` waits until the node knows the stored
-//! revocations, and asks [`Revocations::accept`]. Once the socket is open, `lost_right` in `multiplexer/access.rs` asks
-//! [`Removals::find`] before each message.
+//! **A login** is described step by step in [`login`]. Its check, `check_token` in `handle/revocations.rs`, waits until
+//! the node knows the stored revocations, and asks [`Revocations::accept`]. The standalone server calls that function
+//! from its own `connect`. Once the socket is open, `lost_right` in `multiplexer/access.rs` asks [`Removals::find`]
+//! before each message.
 //!
 //! **A renewal** is another login on an open connection; see [`renewal`]. The connection then belongs to the
 //! [session](SessionId) of the new token.
 //!
-//! **A logout.** `api/revoking.rs` asks [`Revocations::reserve`] for space, stores the revocation, and sends a removal
-//! to all nodes. Each node passes that to [`Removals::note_removal`], and then tells its workers. A node that misses
-//! the removal gets it through [`catch_up`], or makes it itself when [`Revocations::add`] gets the revocation from the
-//! shared log (`history/shared_log/copies`) or from the state file.
+//! **A logout.** `revocations_of` in `api/revoking.rs` decides which tokens a call covers. That file then asks
+//! [`Revocations::reserve`] for space, stores the revocations, and sends a removal to all nodes. Each node passes that
+//! to [`Removals::note_removal`], and then tells its workers. A node that misses the removal gets it through
+//! [`catch_up`], or makes it itself when [`Revocations::add`] gets the revocation from the shared log
+//! (`history/shared_log/copies`) or from the state file.
 
 mod accepted;
 pub(crate) mod catch_up;
@@ -48,6 +50,7 @@ pub(crate) use revocations::{LateRemoval, MAX_REVOCATION_BYTES, RevocationSpace,
 pub(crate) use scope::{CurrentSession, Scope, SessionId};
 
 /// What one node knows about revocations and recent removals; see the [module](self).
+#[derive(Debug, Default)]
 pub(crate) struct Access {
     pub(crate) removals: Removals,
     /// Set if the endpoint has revocations.
@@ -55,10 +58,6 @@ pub(crate) struct Access {
 }
 
 impl Access {
-    pub(crate) fn new() -> Self {
-        Self { removals: Removals::new(), revocations: OnceLock::new() }
-    }
-
     /// Makes the node keep each revocation for at least the time `lasting`. Called once, before the endpoint starts.
     pub(crate) fn keep_revocations(&self, lasting: Duration) {
         self.revocations.get_or_init(|| Revocations::new(lasting).into());
@@ -72,11 +71,5 @@ impl Access {
     /// their own, so never call them while you hold it.
     pub(crate) fn revocations(&self) -> Option<MutexGuard<'_, Revocations>> {
         Some(self.revocations.get()?.lock())
-    }
-}
-
-impl std::fmt::Debug for Access {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Access").finish_non_exhaustive()
     }
 }

@@ -51,6 +51,7 @@ impl Clone for CheckedUpTo {
 }
 
 /// The recent logouts and kicks that this node knows of, against which it checks clients; see the [module](self).
+#[derive(Debug)]
 pub(crate) struct Removals {
     started_at: Instant,
     /// Hashes with a random key, because clients choose the topics and could otherwise cause collisions.
@@ -73,7 +74,7 @@ pub(crate) enum Missed {
 }
 
 /// How often a node has noticed that it may have [missed](Missed) something.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct MissCounts {
     all: u64,
     pub(crate) of_broadcasts: u64,
@@ -81,7 +82,7 @@ pub(crate) struct MissCounts {
 
 /// The recent removals. Their keys are stored as hashes, so that the memory does not depend on the length of ids and
 /// topics.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct RecentRemovals {
     /// The time of the newest removal, by the hash of its key.
     times: HashMap<u64, u64>,
@@ -92,6 +93,7 @@ struct RecentRemovals {
 }
 
 /// The hash of a `RemovalKey`, and the time of its removal.
+#[derive(Debug)]
 struct AddedKey {
     time: u64,
     key: u64,
@@ -105,8 +107,8 @@ enum RemovalKey<'a> {
     Kick { id: &'a str, topic: &'a str },
 }
 
-impl Removals {
-    pub(crate) fn new() -> Self {
+impl Default for Removals {
+    fn default() -> Self {
         Self {
             started_at: Instant::now(),
             hasher: RandomState::new(),
@@ -116,7 +118,9 @@ impl Removals {
             misses: watch::Sender::default(),
         }
     }
+}
 
+impl Removals {
     /// Records a removal. Call this before the removal is posted to the workers, so that a socket that opens meanwhile
     /// finds it in this table. Returns the time of the removal, in nanoseconds since the start. No two removals have
     /// the same time.
@@ -293,7 +297,7 @@ mod tests {
 
     #[test]
     fn a_kick_holds_in_its_topic_until_it_is_carried_out() {
-        let removals = Removals::new();
+        let removals = Removals::default();
         let checked = removals.up_to_now();
         let find = || ["b", "a"].map(|topic| removals.find(Some("ada"), SessionId::NONE, Some(topic), &checked));
         removals.note_removal(&removal("bob", None));
@@ -308,7 +312,7 @@ mod tests {
 
     #[test]
     fn the_logout_of_a_session_concerns_no_other_session_or_user() {
-        let removals = Removals::new();
+        let removals = Removals::default();
         let checked = removals.up_to_now();
         removals.note_removal(&RevocationKey::of_session("ada", SessionId::of(Some("phone"))).to_removal());
         for row @ (id, session, is_logged_out) in [
@@ -325,7 +329,7 @@ mod tests {
 
     #[test]
     fn a_full_memory_lets_nobody_through() {
-        let removals = Removals::new();
+        let removals = Removals::default();
         let (before, checked) = (removals.started_at, removals.up_to_now());
         let log_in = |at| ["ada", "bob"].map(|id| removals.check_login(id, SessionId::NONE, at));
         removals.note_removal(&removal("ada", None));

@@ -20,14 +20,15 @@ use super::summaries::Summaries;
 /// The space for all revocations, unless the broker is small.
 pub(crate) const MAX_REVOCATION_BYTES: usize = 24 << 20;
 
-/// At this size, even recent revocations are evicted. Only a writer that bypasses the API's limit can reach it.
-const MAX_MAP_BYTES: usize = 3 * MAX_REVOCATION_BYTES;
+/// At this many times their space, even recent revocations are evicted, because the store could lose all of them. The
+/// API's limit normally prevents that, but a node can bring a large state file to a small broker.
+const MAX_OVERSIZE: usize = 3;
 
 /// An eviction frees one in this many bytes more than is needed, so that the cutoff is seldom stored anew.
 const SPARE_SHARE: usize = 32;
 
 /// The latest revocation of each key; see the [module](self).
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Revocations {
     /// How long a revocation is recent.
     lasting: Duration,
@@ -45,7 +46,7 @@ pub(crate) struct Revocations {
 }
 
 /// How many bytes the revocations may take.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RevocationSpace {
     pub(crate) all_bytes: usize,
     pub(crate) old_bytes: usize,
@@ -87,17 +88,8 @@ struct SizesByTime {
 
 impl Revocations {
     pub(crate) fn new(lasting: Duration) -> Self {
-        Self {
-            lasting,
-            space: RevocationSpace { all_bytes: MAX_REVOCATION_BYTES, old_bytes: MAX_REVOCATION_BYTES },
-            by_key: BTreeMap::new(),
-            sizes: SizesByTime::default(),
-            summaries: Summaries::default(),
-            dropped: None,
-            is_expecting: false,
-            accepted: AcceptedTokens::default(),
-            removals: Vec::new(),
-        }
+        let space = RevocationSpace { all_bytes: MAX_REVOCATION_BYTES, old_bytes: MAX_REVOCATION_BYTES };
+        Self { lasting, space, ..Self::default() }
     }
 
     /// Whether any token is revoked, or is about to be.
@@ -120,9 +112,7 @@ impl Revocations {
         if self.by_key.get(key) >= Some(&revocation) || self.cutoff(now) >= Some(revocation) {
             return false;
         }
-        if self.sizes.all_bytes > MAX_MAP_BYTES {
-            self.evict(MAX_MAP_BYTES / SPARE_SHARE, Revocation::at(now));
-        }
+        self.evict_oversize(now);
 
         let bytes = key.size();
         if let Some(former) = self.by_key.insert(key.clone(), revocation) {
@@ -168,6 +158,7 @@ impl Revocations {
             self.drop_up_to(cutoff);
         }
         self.evict_old(0);
+        self.evict_oversize(now);
     }
 
     /// All tokens that were issued before this time count as expired. `None` until a revocation is evicted.
@@ -216,15 +207,21 @@ impl Revocations {
     fn evict_old(&mut self, new_bytes: usize) {
         let over_all = (self.sizes.all_bytes + new_bytes).saturating_sub(self.space.all_bytes);
         let over_old = self.sizes.old_bytes.saturating_sub(self.space.old_bytes);
-        let excess = over_all.max(over_old);
-        if excess > 0 {
-            self.evict(excess + self.space.old_bytes / SPARE_SHARE, self.sizes.recent_from);
-        }
+        self.evict(over_all.max(over_old), self.sizes.recent_from);
+    }
+
+    fn evict_oversize(&mut self, now: SystemTime) {
+        let excess = self.sizes.all_bytes.saturating_sub(MAX_OVERSIZE * self.space.all_bytes);
+        self.evict(excess, Revocation::at(now));
     }
 
     /// Evicts the oldest revocations until `bytes` are free, but none from the time `kept_from` on.
     fn evict(&mut self, bytes: usize, kept_from: Revocation) {
-        let Some(cutoff) = self.sizes.time_to_free(bytes, kept_from) else { return };
+        if bytes == 0 {
+            return;
+        }
+        let spare_bytes = self.space.old_bytes / SPARE_SHARE;
+        let Some(cutoff) = self.sizes.time_to_free(bytes + spare_bytes, kept_from) else { return };
         if self.summaries.raise_cutoff(cutoff) {
             warn_throttled!(
                 cutoff_timestamp = cutoff.time().as_secs(),
@@ -374,10 +371,21 @@ mod tests {
         for (user, seconds) in users.iter().zip(1..) {
             map.add(&key(user), Revocation::at(time(seconds)), LateRemoval::Never, time(100));
         }
-        assert!(map.sizes.all_bytes < MAX_MAP_BYTES + (2 << 20));
+        assert!(map.sizes.all_bytes < MAX_OVERSIZE * MAX_REVOCATION_BYTES + (2 << 20));
         for (user, seconds) in users.iter().zip(0..) {
             assert_ne!(map.accept(&TokenFacts::at(user, Some(time(seconds))), time(100)), Valid);
         }
+    }
+
+    #[test]
+    fn recent_revocations_that_a_small_broker_cannot_hold_are_replaced_by_the_cutoff() {
+        let mut map = Revocations::new(Duration::from_secs(1_000));
+        for user in 100..200 {
+            map.add(&key(&user.to_string()), Revocation::at(time(user)), LateRemoval::Never, time(300));
+        }
+        map.fit(RevocationSpace { all_bytes: 10 * 179, old_bytes: 0 }, time(300));
+        assert_eq!(map.by_key.len(), 30);
+        assert_eq!(map.cutoff(time(300)), Some(Revocation::at(time(169))));
     }
 
     #[test]

@@ -97,7 +97,6 @@ impl Cluster {
             enforces_topic_revocations,
             enforces_session_revocations: self.local.access.has_revocations(),
             share_bytes: None,
-            lists_connections: true,
         });
         // The HTTP API and the logs of the other nodes call this node by this name.
         tracing::info!(node = self.adapter.node_name(), "this node joins its cluster");

@@ -22,7 +22,7 @@ impl EndpointHandle {
     /// [`ConnectInfo::login`](crate::ConnectInfo::login) does this for you, and also checks the token's session. For other credentials, call this
     /// method in [`Socket::connect`](crate::Socket::connect), with the [ID](crate::Socket::id) that the socket will have
     /// and the time the credentials were issued. An `issued_at` of `None` counts as older than every revocation, so for
-    /// a cookie session, pass the time of the login.
+    /// a cookie session, pass the time of the login. After the first eviction, `None` is rejected for every user.
     ///
     /// This method only waits while the node is reading the existing entries in the shared log.
     ///

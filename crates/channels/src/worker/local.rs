@@ -36,9 +36,8 @@ pub(crate) struct LocalDelivery {
 impl LocalDelivery {
     pub(crate) fn new(context: BroadcastContext) -> Self {
         let context = Arc::new(context);
-        let access = Arc::new(Access::new());
         let removal_bytes = Arc::new(context.memory.queue());
-        Self { poster: OnceLock::new(), subscribers: Arc::default(), context, access, removal_bytes }
+        Self { poster: OnceLock::new(), subscribers: Arc::default(), context, access: Arc::default(), removal_bytes }
     }
 
     /// Sets the workers, and gives each of them a queue in `feed`. Returns `false` if they were set before.

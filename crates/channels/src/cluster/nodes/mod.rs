@@ -302,7 +302,7 @@ mod tests {
 
     #[test]
     fn the_json() {
-        let hello = r#"{"hello":{"version":"","histories":[],"reads_log":false,"sends_by_topic":false,"subscribes_by_topic":false,"secret":null,"has_caught_up":false,"enforces_topic_revocations":false,"enforces_session_revocations":false,"lists_connections":false}}"#;
+        let hello = r#"{"hello":{"version":"","histories":[],"reads_log":false,"sends_by_topic":false,"subscribes_by_topic":false,"secret":null,"has_caught_up":false,"enforces_topic_revocations":false,"enforces_session_revocations":false}}"#;
         let announcements = [Announcement::Hello(Profile::default()), Announcement::Goodbye(())];
         assert_eq!(announcements.map(|it| serde_json::to_string(&it).unwrap()), [hello, r#"{"goodbye":null}"#]);
     }

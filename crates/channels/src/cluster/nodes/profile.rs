@@ -26,9 +26,6 @@ pub(crate) struct Profile {
     /// The size of the shared log that the node relies on, once it has chosen one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) share_bytes: Option<usize>,
-    /// Always `true`. Another node may ask for the connections of a user only those nodes that announce this.
-    #[serde(skip_deserializing)]
-    pub(crate) lists_connections: bool,
 }
 
 /// The name of a setting, a function that formats its value, and the advice to log if two nodes differ in it.

@@ -22,7 +22,7 @@ pub(crate) fn read_control_messages(payloads: &[&[u8]]) -> usize {
     let patterns =
         Patterns::new(vec![Revocation::history(Duration::MAX), (pattern, History::new().with_max_age(Duration::MAX))]);
     let feed = Feed::new(patterns, FeedSource::Shared(LogShare::without_minimum()), Arc::default(), now().instant);
-    let access = Arc::new(Access::new());
+    let access = Arc::new(Access::default());
     access.keep_revocations(Duration::MAX);
     let feed = Arc::new(feed.with_access(&access));
     let mut node = LogNode::<()>::new(feed.clone(), Duration::ZERO, 0, now().instant);

@@ -85,7 +85,7 @@ impl HistoryNode {
     ) -> Self {
         let own_mark = (!has_broker).then(|| world.random.next_u64() as u32);
         own_mark.into_iter().for_each(|mark| world.truth.add(mark, 0, Vec::new()));
-        let access = Arc::new(Access::new());
+        let access = Arc::new(Access::default());
         revoke_for.into_iter().for_each(|lasting| access.keep_revocations(lasting));
         let mut others = Vec::from_iter(revoke_for.map(Revocation::history));
         others.push((TopicPattern::parse("log:*").expect("a pattern"), history));

@@ -32,7 +32,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 const BYTES_PER_SECOND: usize = 64 << 10;
 
 /// The copies of all revocations that the node knows; see the [module](self).
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct RevocationCopies {
     access: Arc<Access>,
     /// Ordered, so that a checkpoint can continue after a key while the map changes.
@@ -82,18 +82,7 @@ pub(crate) enum RevocationSource {
 
 impl RevocationCopies {
     pub(in crate::history) fn new(access: Arc<Access>) -> Self {
-        Self {
-            access,
-            by_key: BTreeMap::new(),
-            bytes: 0,
-            summary_keys: Vec::new(),
-            oldest_offset: None,
-            renewing: None,
-            next_due: None,
-            backlog: VecDeque::new(),
-            fit_at: None,
-            check_at: None,
-        }
+        Self { access, ..Self::default() }
     }
 
     /// Locks the revocations themselves.
@@ -370,7 +359,7 @@ mod tests {
 
     /// A map whose revocations are recent for 100 s, and the moment 50 s after 1970.
     fn map() -> (RevocationCopies, Moment) {
-        let access = Arc::new(Access::new());
+        let access = Arc::new(Access::default());
         access.keep_revocations(Duration::from_secs(100));
         (RevocationCopies::new(access), Moment { instant: Instant::now(), wall: time(50) })
     }
