@@ -172,7 +172,6 @@ fn ch_a9_reserved_events_cannot_be_broadcast() {
             handle.broadcast_from(from, "room:a", event, json!({})),
             handle.local_broadcast("room:a", event, json!({})),
             handle.local_broadcast_from(from, "room:a", event, json!({})),
-            handle.local_broadcast_to("room:a", event, json!({}), |_: &()| true),
             handle.direct_broadcast("elsewhere", "room:a", event, json!({})),
         ] {
             let expected = format!("the event {event} is reserved: it may not be broadcast from here");

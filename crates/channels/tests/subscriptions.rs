@@ -107,25 +107,6 @@ fn a_slow_subscription_gets_the_number_of_lost_broadcasts() {
 }
 
 #[test]
-fn ch_p4_a_dispatcher_sees_the_metadata() {
-    let handle = endpoint();
-    let mut by_language = ["de", "pl"].map(|language| handle.subscribe_with("news:1", language.to_owned()));
-    let mut number = handle.subscribe_with("news:1", 7_u8);
-    let mut plain = handle.subscribe("news:1");
-    let mut seen = Vec::new();
-    let wants = |language: &String| {
-        seen.push(language.clone());
-        // The closure may use the endpoint.
-        drop(handle.subscribe("news:1"));
-        language == "pl"
-    };
-    handle.local_broadcast_to("news:1", "said", json!({ "n": 1 }), wants).unwrap();
-    assert_eq!(seen, ["de", "pl"]);
-    assert_eq!(by_language.each_mut().map(numbers), [vec![], vec![1]]);
-    assert_eq!((numbers(&mut number), numbers(&mut plain)), (vec![1], vec![1]));
-}
-
-#[test]
 fn ch_p6_everybody_but_the_sender() {
     let handle = endpoint();
     let (mut me, mut other) = (handle.subscribe("news:1"), handle.subscribe("news:1"));

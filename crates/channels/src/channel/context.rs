@@ -60,7 +60,7 @@ use crate::worker::{ChannelSubscriptions, SubscribeError, post};
 /// | all members | [`broadcast`], [`try_broadcast`], [`broadcast_event`] | `broadcast`, `broadcast_event` | [`broadcast`](EndpointHandle::broadcast), [`broadcast_event`](EndpointHandle::broadcast_event) |
 /// | all members except the sender | [`broadcast_from`], [`try_broadcast_from`], [`broadcast_event_from`] | `broadcast_from`, `broadcast_event_from` | [`broadcast_from`](EndpointHandle::broadcast_from) |
 /// | all members, and wait until the [history](crate::Endpoint::with_history) has it | [`broadcast_confirmed`] | a room's messages aren't stored in history | [`broadcast_confirmed`](EndpointHandle::broadcast_confirmed) |
-/// | the members on this node | through [`endpoint`] | through `endpoint` | [`local_broadcast`], [`local_broadcast_from`], [`local_broadcast_to`] |
+/// | the members on this node | through [`endpoint`] | through `endpoint` | [`local_broadcast`], [`local_broadcast_from`] |
 /// | the members on a named node | through [`endpoint`] | through `endpoint` | [`direct_broadcast`] |
 /// | another topic | through [`endpoint`] | through `endpoint` | each broadcast takes a topic |
 /// | **if the payload is invalid, or a broadcast's event is [reserved](BroadcastError::Reserved)** | `try_*` and `broadcast_confirmed` return an error; the others panic | `try_*` return an error, and the others log it; pushes also reject reserved events | all return an error |
@@ -85,7 +85,6 @@ use crate::worker::{ChannelSubscriptions, SubscribeError, post};
 /// [`endpoint`]: Self::endpoint
 /// [`local_broadcast`]: EndpointHandle::local_broadcast
 /// [`local_broadcast_from`]: EndpointHandle::local_broadcast_from
-/// [`local_broadcast_to`]: EndpointHandle::local_broadcast_to
 /// [`direct_broadcast`]: EndpointHandle::direct_broadcast
 pub struct Context<C: Channel> {
     pub(crate) client: Arc<TypedClient<C::Socket>>,

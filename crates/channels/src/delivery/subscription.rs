@@ -1,7 +1,6 @@
 //! Subscriptions of tasks. Each has a bounded queue, which the sender of a broadcast fills. A full queue drops its
 //! oldest broadcasts, so a slow task never blocks a sender.
 
-use std::any::Any;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::fmt;
 use std::future::poll_fn;
@@ -23,9 +22,6 @@ const MAX_MESSAGES: usize = 1024;
 /// The size of the broadcasts that may wait for one subscription: topics, events and payloads, in bytes. Beyond it the
 /// oldest are dropped, but one broadcast of any size may always wait.
 const MAX_BYTES: usize = 16 << 20;
-
-/// Data that the application attached to a subscription.
-pub(crate) type Metadata = Box<dyn Any + Send + Sync>;
 
 /// Receives a topic's broadcasts outside a channel, such as in a background task, an HTTP handler or a test.
 ///
@@ -80,8 +76,8 @@ pub struct Subscription {
 pub struct Lagged(pub u64);
 
 impl Subscription {
-    pub(crate) fn new(subscribers: Arc<Subscribers>, topic: Topic, metadata: Option<Metadata>) -> Self {
-        let queue = Arc::new(SubscriptionQueue { waiting: Mutex::default(), metadata });
+    pub(crate) fn new(subscribers: Arc<Subscribers>, topic: Topic) -> Self {
+        let queue = Arc::new(SubscriptionQueue { waiting: Mutex::default() });
         let id = subscribers.insert(&topic, queue.clone());
         Self { subscribers, topic, id, queue, _hold: None }
     }
@@ -150,7 +146,6 @@ impl fmt::Debug for Subscription {
 /// The queue of one subscription.
 struct SubscriptionQueue {
     waiting: Mutex<QueuedBroadcasts>,
-    metadata: Option<Metadata>,
 }
 
 #[derive(Default)]
@@ -267,31 +262,14 @@ impl Subscribers {
 
     /// Adds `broadcast` to the queues of its topic's subscriptions.
     pub(crate) fn enqueue(&self, broadcast: &Broadcast) {
-        if self.count.load(Ordering::Acquire) > 0 {
-            self.visit(broadcast, |queue| queue.push(broadcast));
+        if self.count.load(Ordering::Acquire) == 0 {
+            return;
         }
-    }
-
-    /// Like [`enqueue`](Self::enqueue), but only if `wants` returns `true` for the metadata of a subscription.
-    pub(crate) fn enqueue_where(
-        &self,
-        broadcast: &Broadcast,
-        mut wants: impl FnMut(Option<&(dyn Any + Send + Sync)>) -> bool,
-    ) {
-        let mut queues = Vec::new();
-        self.visit(broadcast, |queue| queues.push(queue.clone()));
-        // Do not hold the lock here: `wants` is code of the application, which may subscribe.
-        for queue in queues.iter().filter(|queue| wants(queue.metadata.as_deref())) {
-            queue.push(broadcast);
-        }
-    }
-
-    fn visit(&self, broadcast: &Broadcast, mut visit: impl FnMut(&Arc<SubscriptionQueue>)) {
         let table = self.table.read();
         let Some(queues) = table.topics.get(broadcast.topic()) else { return };
         for (id, queue) in queues {
             if !broadcast.is_not_for(SubscriberId::task(*id)) {
-                visit(queue);
+                queue.push(broadcast);
             }
         }
     }

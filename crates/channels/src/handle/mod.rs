@@ -344,26 +344,6 @@ impl EndpointHandle {
         self.pubsub().local_broadcast(&topic.into(), event, payload, Some(from.into()))
     }
 
-    /// Like [`local_broadcast`](Self::local_broadcast), but filters subscriptions by their metadata.
-    ///
-    /// A subscription that has [metadata](Self::subscribe_with) of type `M` receives the broadcast only if `wants`
-    /// returns `true`. Channels and all other subscriptions always receive it. The broadcast stays on this node,
-    /// because a closure can't be sent to other nodes.
-    ///
-    /// # Errors
-    /// Returns the same errors as [`broadcast`](Self::broadcast).
-    pub fn local_broadcast_to<M: Send + Sync + 'static>(
-        &self,
-        topic: impl Into<Topic>,
-        event: &str,
-        payload: impl IntoPayload,
-        mut wants: impl FnMut(&M) -> bool,
-    ) -> Result<(), BroadcastError> {
-        self.pubsub().local_broadcast_to(&topic.into(), event, payload, |metadata| {
-            metadata.and_then(|metadata| metadata.downcast_ref()).is_none_or(&mut wants)
-        })
-    }
-
     /// Like [`broadcast`](Self::broadcast), but only reaches subscribers on the named node.
     ///
     /// If no node has that name, the call succeeds and nobody receives the broadcast.
@@ -405,14 +385,7 @@ impl EndpointHandle {
     /// of them by broadcasting to `topic`, the subscription receives the response.
     #[must_use = "dropping a subscription ends it"]
     pub fn subscribe(&self, topic: impl Into<Topic>) -> Subscription {
-        self.pubsub().subscribe(topic.into(), None).with_hold(self.hold.clone())
-    }
-
-    /// Like [`subscribe`](Self::subscribe), but attaches metadata that [`local_broadcast_to`](Self::local_broadcast_to)
-    /// can filter on.
-    #[must_use = "dropping a subscription ends it"]
-    pub fn subscribe_with<M: Send + Sync + 'static>(&self, topic: impl Into<Topic>, metadata: M) -> Subscription {
-        self.pubsub().subscribe(topic.into(), Some(Box::new(metadata))).with_hold(self.hold.clone())
+        self.pubsub().subscribe(topic.into()).with_hold(self.hold.clone())
     }
 
     /// Closes every connection whose [`Socket::id`](crate::Socket::id) is `id`, on all nodes.

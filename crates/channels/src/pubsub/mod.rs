@@ -44,7 +44,7 @@ pub use crate::cluster::{
 };
 use crate::cluster::{Cluster, Extension, MemberCount, Subsystem, Surveys, UserSurvey, background};
 pub use crate::delivery::{Broadcast, Delivery, Intercepted, Lagged, SubscriberId, Subscription, View};
-use crate::delivery::{BroadcastContext, Interest, MemberId, Metadata, TopicBroker};
+use crate::delivery::{BroadcastContext, Interest, MemberId, TopicBroker};
 use crate::history::History;
 use crate::serializers::Serializers;
 use crate::telemetry::Telemetry;
@@ -249,8 +249,8 @@ impl PubSub {
         self.local.context.interests.add(topic, worker.index())
     }
 
-    pub(crate) fn subscribe(&self, topic: Topic, metadata: Option<Metadata>) -> Subscription {
-        Subscription::new(self.local.subscribers.clone(), topic, metadata)
+    pub(crate) fn subscribe(&self, topic: Topic) -> Subscription {
+        Subscription::new(self.local.subscribers.clone(), topic)
     }
 
     /// Creates the empty list of the topics that the channel `me` subscribes to besides its own.

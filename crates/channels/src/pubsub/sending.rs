@@ -7,7 +7,6 @@
 //!
 //! An application may also broadcast a logout. That leaves this path at once, for `removing.rs`.
 
-use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -190,27 +189,6 @@ impl PubSub {
         let payload = sendable(event, payload)?;
         self.telemetry().note_broadcast(topic, event, &payload);
         Ok(self.local.handle_local_message(topic.clone(), event, payload, except)?)
-    }
-
-    /// Like [`local_broadcast`](Self::local_broadcast), but tasks get it only if `wants` returns `true` for their
-    /// metadata.
-    pub(crate) fn local_broadcast_to(
-        &self,
-        topic: &Topic,
-        event: &str,
-        payload: impl IntoPayload,
-        wants: impl FnMut(Option<&(dyn Any + Send + Sync)>) -> bool,
-    ) -> Result<(), BroadcastError> {
-        let payload = sendable(event, payload)?;
-        self.telemetry().note_broadcast(topic, event, &payload);
-        let broadcast = self.local.new_broadcast(topic.clone(), event, payload, None);
-        if let Some(logout) = Removal::of(topic, event, broadcast.payload()) {
-            let posted = self.local.enforce_removal(&logout, &broadcast);
-            self.local.subscribers.enqueue_where(&broadcast, wants);
-            return Ok(posted?);
-        }
-        self.local.subscribers.enqueue_where(&broadcast, wants);
-        Ok(self.local.fan_out_to_workers(&broadcast)?)
     }
 
     /// Sends `event` to all members of `topic` on one node.

@@ -93,11 +93,6 @@ impl LocalDelivery {
         self.post_broadcast(broadcast, WorkerEvent::Broadcast)
     }
 
-    /// Like [`fan_out`](Self::fan_out), but leaves the tasks to the caller.
-    pub(crate) fn fan_out_to_workers(&self, broadcast: &Broadcast) -> Result<(), SendError> {
-        self.post_broadcast(broadcast, WorkerEvent::Broadcast)
-    }
-
     /// Like [`fan_out`](Self::fan_out), for a broadcast of a batch. Even a full inbox accepts it.
     pub(crate) fn fan_out_batch_part(&self, broadcast: &Broadcast) -> Result<(), SendError> {
         self.subscribers.enqueue(broadcast);
@@ -140,7 +135,7 @@ impl LocalDelivery {
     /// Takes away the user's access, and tells the workers. Call this before tasks get `broadcast`, so that the removal
     /// is already in force when a task acts on it.
     #[cold]
-    pub(crate) fn enforce_removal(&self, removal: &Removal, broadcast: &Broadcast) -> Result<(), SendError> {
+    fn enforce_removal(&self, removal: &Removal, broadcast: &Broadcast) -> Result<(), SendError> {
         let time = self.access.removals.note_removal(removal);
         let Some(bytes) = self.removal_bytes.try_charge(broadcast.len() + REMOVAL_OVERHEAD_BYTES) else {
             warn_throttled!("too many logouts and kicks wait for a worker: all users of this node must log in again");

@@ -8,14 +8,13 @@ use super::edges::{Notes, enter, two_nodes};
 /// Logs out `ada`. The arguments are her node and another one.
 type LogOut = fn(&EndpointHandle, &EndpointHandle) -> Result<(), BroadcastError>;
 
-const CALLS: [(&str, LogOut); 9] = [
+const CALLS: [(&str, LogOut); 8] = [
     ("disconnect", |near, _| near.disconnect("ada")),
     ("disconnect elsewhere", |_, far| far.disconnect("ada")),
     ("broadcast", |near, _| near.broadcast("ada", "disconnect", json!({}))),
     ("broadcast elsewhere", |_, far| far.broadcast("ada", "disconnect", json!({}))),
     ("broadcast_from", |near, _| near.broadcast_from(&near.subscribe("ada"), "ada", "disconnect", json!({}))),
     ("local_broadcast", |near, _| near.local_broadcast("ada", "disconnect", json!({}))),
-    ("local_broadcast_to", |near, _| near.local_broadcast_to::<()>("ada", "disconnect", json!({}), |_| true)),
     ("direct_broadcast", |near, _| near.direct_broadcast("near", "ada", "disconnect", json!({}))),
     ("direct_broadcast elsewhere", |_, far| far.direct_broadcast("near", "ada", "disconnect", json!({}))),
 ];
@@ -27,7 +26,7 @@ async fn every_call_that_sends_a_logout_gets_past_a_full_inbox_and_reaches_a_tas
         let ([near, far], _) = two_nodes(&notes);
         let ada = enter(&near, "ada").await;
         let bob = enter(&near, "bob").await;
-        let mut task = near.handle().subscribe_with("ada", ());
+        let mut task = near.handle().subscribe("ada");
         while near.handle().local_broadcast("room", "noise", json!({})).is_ok() {}
 
         log_out(near.handle(), far.handle()).expect(name);
