@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::sync::{Arc, Weak};
 use std::time::SystemTime;
 
-use wingbeat_base::{ExpiryTime, warn_throttled};
+use wingbeat_base::{ExpiryTime, wall_time, warn_throttled};
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 use wingbeat_transport::SendError;
 pub use wingbeat_transport::hooks::{QueueAccount, QueueCharge, ServerMemory};
@@ -29,7 +29,6 @@ use crate::endpoint::Endpoint;
 pub use crate::endpoint::assets::BUNDLE as CLIENT_BUNDLE;
 use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
-use crate::history::now;
 pub use crate::pubsub::sending::LogConfirmation;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
@@ -191,7 +190,7 @@ pub fn enforce_topic_revocations(endpoint: &EndpointHandle) {
 #[must_use]
 pub fn is_revoked_in(endpoint: &EndpointHandle, user: &str, topic: &str, issued_at: Option<SystemTime>) -> bool {
     let revocations = endpoint.pubsub().access().revocations();
-    revocations.is_some_and(|revocations| revocations.is_revoked_in(user, topic, issued_at, now().wall))
+    revocations.is_some_and(|revocations| revocations.is_revoked_in(user, topic, issued_at, wall_time()))
 }
 
 /// [`check_revocation`](EndpointHandle::check_revocation) for a token that may have a session.

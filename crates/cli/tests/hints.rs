@@ -136,20 +136,15 @@ fn an_empty_key_beside_public_topics_is_a_warning() {
 }
 
 #[test]
-fn the_log_names_iat_if_a_revoked_token_has_none() {
+fn the_log_names_iat_and_the_way_around_it_if_a_token_has_none() {
     let mut server = standalone(&[]);
-    call(&server, KEY, "revoke", r#"{"id":7}"#);
-    assert!(log_in(&server, r#"{"sub":"7","iat":null}"#).starts_with("HTTP/1.1 403"));
-    assert!(line_with(&mut server, "refused a").contains("give tokens an iat"));
-}
-
-#[test]
-fn the_log_names_iat_if_a_token_that_is_revoked_for_a_topic_has_none() {
-    let mut server = standalone(&["--allow", "doc:*"]);
-    call(&server, KEY, "revoke", r#"{"id":7,"topic":"doc:1"}"#);
-    let mut client = Peer::open(server.address(), &path_with_token(r#"{"sub":"7","iat":null}"#));
-    client.send_text(r#"["1","1","doc:1","phx_join",{}]"#);
-    assert!(line_with(&mut server, "refused a join").contains("give tokens an iat"));
+    let token =
+        wingbeat::supabase::sign(KEY.repeat(2), &serde_json::json!({ "sub": "7", "exp": 4_000_000_000_u64 })).unwrap();
+    let path = format!("/socket/websocket?vsn=2.0.0&token={token}");
+    assert!(ask(server.address(), &upgrade(&path, "h", "")).starts_with("HTTP/1.1 403"));
+    let line = line_with(&mut server, "refused a JWT");
+    assert!(line.contains("claim iat is missing"), "{line}");
+    assert!(line.contains("--revoke-for off"), "{line}");
 }
 
 #[test]

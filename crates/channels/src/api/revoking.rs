@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use serde_json::json;
 use tokio::sync::Mutex;
+use wingbeat_base::wall_time;
 
 use super::failure::ApiFailure;
 use super::request::{self, InvalidField, RevokeRequest};
@@ -104,7 +105,7 @@ pub(super) async fn revoke(handle: &EndpointHandle, request: &RevokeRequest) -> 
 /// caller signs afterward is valid. Returns `false` if the server may not write its state file.
 async fn carry_out(handle: &EndpointHandle, request: &RevokeRequest) -> Result<bool, ApiFailure> {
     check_enforcement(handle, request).await?;
-    let called_at = history::now().wall;
+    let called_at = wall_time();
     let revocations = revocations_of(request, called_at);
     let keys = || revocations.iter().map(|(key, _)| key);
     if !keys().all(RevocationKey::is_storable) {
@@ -131,7 +132,7 @@ async fn carry_out(handle: &EndpointHandle, request: &RevokeRequest) -> Result<b
     removed?;
 
     let stored = confirm_stored(handle).await;
-    tokio::time::sleep(Revocation::at(called_at).time_until_next_second(history::now().wall)).await;
+    tokio::time::sleep(Revocation::at(called_at).time_until_next_second(wall_time())).await;
     confirm_removal(handle, &request.ids, request.topics.as_deref().unwrap_or_default()).await?;
     match stored {
         Ok(()) => Ok(true),
@@ -160,7 +161,7 @@ async fn add_to_log(handle: &EndpointHandle, revocations: &[(RevocationKey, Revo
 }
 
 fn add_to_node(handle: &EndpointHandle, revocations: &[(RevocationKey, Revocation)]) {
-    let now = history::now().wall;
+    let now = wall_time();
     if let Some(mut known) = handle.pubsub().access().revocations() {
         for (key, revocation) in revocations {
             known.add(key, *revocation, LateRemoval::Never, now);

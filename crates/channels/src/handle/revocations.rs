@@ -2,12 +2,11 @@
 
 use std::time::{Duration, SystemTime};
 
-use wingbeat_base::log_throttled;
+use wingbeat_base::{log_throttled, wall_time};
 use wingbeat_transport::hooks::timeout;
 
 use super::EndpointHandle;
 use crate::access::{SessionId, TokenFacts, TokenVerdict};
-use crate::history::now;
 use crate::refusal::Refusal;
 use crate::telemetry::logged_id;
 use crate::token::TokenError;
@@ -69,7 +68,7 @@ impl EndpointHandle {
         }
 
         let token = TokenFacts { user: id, issued_at, session };
-        let now = now().wall;
+        let now = wall_time();
         let verdict =
             access.revocations().map_or(TokenVerdict::Valid, |mut revocations| revocations.accept(&token, now));
         match verdict {

@@ -8,6 +8,7 @@
 //! | an adapter, and a history keeps a message | the shared log takes one entry with all messages |
 
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use wingbeat_phoenix::{Payload, PayloadRef, Topic};
 use wingbeat_transport::SendError;
@@ -16,7 +17,7 @@ use super::{Histories, PubSub};
 use crate::cluster::{
     AdapterError, BatchMessage, Cluster, ConfirmReceiver, Health as _, SharedLogDriver, TooLarge, bundle,
 };
-use crate::history::{KeptBroadcast, LogMessage, Priority, now};
+use crate::history::{KeptBroadcast, LogMessage, Priority};
 use crate::worker::post;
 
 /// A batch was not sent, or the node does not know whether it was.
@@ -131,7 +132,7 @@ impl PubSub {
         if self.has_left_cluster() {
             return Err(SendError::Closed.into());
         }
-        let sent_at = now().wall;
+        let sent_at = SystemTime::now();
         let to_message =
             |message: &BatchMessage| Ok(LogMessage { author: None, sent_at, envelope: message.envelope(cluster)? });
         let entry = messages.iter().map(to_message).collect::<Result<Vec<_>, TooLarge>>()?;

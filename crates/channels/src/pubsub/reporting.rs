@@ -7,7 +7,6 @@ use std::time::Duration;
 use wingbeat_transport::workers::Workers;
 
 use super::PubSub;
-use crate::history::now;
 use crate::telemetry::TOKEN_CUTOFF;
 use crate::worker::post;
 
@@ -45,7 +44,7 @@ fn report(pubsub: &Weak<PubSub>) -> bool {
     let Some(pubsub) = pubsub.upgrade() else { return false };
     pubsub.telemetry().publish_with_broker(pubsub.cluster().map(|cluster| !cluster.is_broker_available()));
     if let Some(revocations) = pubsub.access().revocations() {
-        let cutoff = revocations.cutoff(now().wall).unwrap_or_default();
+        let cutoff = revocations.cutoff(wingbeat_base::wall_time()).unwrap_or_default();
         metrics::gauge!(TOKEN_CUTOFF).set(cutoff.time().as_secs_f64());
     }
     true

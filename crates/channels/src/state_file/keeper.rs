@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use wingbeat_base::{error_throttled, random_u64, warn_throttled};
+use wingbeat_base::{error_throttled, random_u64, wall_time, warn_throttled};
 
 use super::database::{Changes, Database, DatabaseError};
 use super::server_lock::ServerLock;
@@ -217,7 +217,7 @@ impl StateKeeper {
         let mut cutoff = None;
         let mut summaries = Vec::new();
         if let Some(known) = self.access.revocations() {
-            cutoff = known.cutoff(now().wall);
+            cutoff = known.cutoff(wall_time());
             if writes_all || cutoff != self.cutoff {
                 summaries = known.summaries();
             }
@@ -281,7 +281,7 @@ impl StateKeeper {
         let Some(pubsub) = self.pubsub.upgrade() else { return };
         for part in revocations.chunks(REVOCATIONS_PER_LOCK) {
             let Some(mut known) = self.access.revocations() else { return };
-            let now = now().wall;
+            let now = wall_time();
             for (key, revocation) in part {
                 known.add(key, *revocation, LateRemoval::IfAccepted, now);
             }

@@ -13,7 +13,7 @@ fn options() -> ApiOptions {
 
 #[test]
 fn an_application_that_checks_no_topic_refuses_the_call_and_removes_nobody() {
-    let node = Node::start(without_api(config()).with_api(options()));
+    let node = Node::start(without_api(config()).with_api(options()).with_revocations_in_memory());
     let mut client = node.join(&["room:1"]);
     let answer = node.post("/api/revoke", &json!({ "id": "users:7", "topic": "room:1" }));
     assert_eq!(outcome(&answer), json!([400, "invalid", "topic"]));
