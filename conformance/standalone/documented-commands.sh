@@ -33,6 +33,12 @@ serve --allow 'inbox:{sub}' --jwks https://127.0.0.1:1/.well-known/jwks.json --i
   --audience shop --audience-claim client_id
 serve --jwt-key public.pem --origin https://app.example.com --revoke-for off
 serve --jwt-secret "$KEY" --allow 'doc:*=presence,send' --history 'doc:*=100/5m/64MiB' --revoke-for 1d
+serve --jwt-secret-base64 "$(openssl rand -base64 32)" --user-claim user_id --state state.db
+serve --jwt-secret "$KEY" --state off --max-channels 200 --max-push-size 128KiB --idle-timeout 90s --compress --drain-time 10s
+serve --jwks https://127.0.0.1:1 --issuer us --audience shop --jwks-ca chain.pem
+serve --jwks https://127.0.0.1:1 --issuer us --audience shop --jwks-insecure
+serve --jwks http://127.0.0.1:1 --issuer us --audience shop --jwks-allow-http
+serve --redis rediss://127.0.0.1:1 --broker-insecure --broker-cert chain.pem --broker-key key.pem
 
 with PORT=4001 WINGBEAT_THREADS=2 WINGBEAT_SECRET="$KEY" WINGBEAT_LOG_FORMAT=json WINGBEAT_NO_HTTP2_WEBSOCKETS=true
 with WINGBEAT_LISTEN=127.0.0.1:4000 WINGBEAT_MEMORY=512MiB WINGBEAT_SHARED_LOG_SIZE=25MiB WINGBEAT_STANDALONE=false
@@ -52,6 +58,8 @@ serve --allow 'chat:*' --history 'chat:*'
 serve --allow 'inbox:{sub}' --public 'prices:*' --history 'inbox:*'
 serve --allow 'inbox:{sub}' --webhook http://127.0.0.1:1/webhook --offline-after 10s \
   --webhook-secret "$WINGBEAT_WEBHOOK_SECRET"
+serve --webhook https://127.0.0.1:1/webhook --webhook-ca chain.pem
+serve --webhook https://127.0.0.1:1/webhook --webhook-insecure
 serve --standalone --api-listen 127.0.0.1:4100 --unix http.sock --trusted-proxy 127.0.0.1
 serve --standalone --history 'orders:*' --nats nats://127.0.0.1:1 --cluster shop --nats-credentials user.creds
 with WINGBEAT_STANDALONE=true WINGBEAT_ALLOW='inbox:{sub}' WINGBEAT_HISTORY='inbox:*' \
