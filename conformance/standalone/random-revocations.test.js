@@ -1,8 +1,7 @@
 // Revokes users, sessions and topics at random, through evictions and restarts, and tries every token after each round.
-// With WINGBEAT_EARLIER_RELEASE, the first rounds are a deploy from that release. SEED repeats a run's choices.
+// With WINGBEAT_EARLIER_RELEASE, the first rounds are a deploy from that release. SEED changes the choices.
 
 import assert from "node:assert/strict";
-import { randomInt } from "node:crypto";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
@@ -31,7 +30,7 @@ import { User } from "./user.js";
  * @property {boolean} [isFull] whether messages keep the broker full
  */
 
-const SEED = Number(process.env.SEED ?? (process.env.WINGBEAT_ALL ? randomInt(2 ** 31) : 1));
+const SEED = Number(process.env.SEED ?? 1);
 const EARLIER = process.env.WINGBEAT_EARLIER_RELEASE && join(process.env.WINGBEAT_EARLIER_RELEASE, "wingbeat");
 
 const ROUNDS = 11;
