@@ -15,8 +15,9 @@ use wingbeat_transport::observer::Redaction;
 
 pub use self::settings::{
     check_secret, count_api_keys, describe_rate_limits, listen_address, standalone_mount_options,
+    supabase_mount_options,
 };
-use crate::access::{CheckedUpTo, SessionId};
+use crate::access::{CheckedUpTo, SessionId, TokenVerdict};
 use crate::channel::{Channel, ChannelCommand, ChannelExpiry, Context, ExpiryPlan, Reply};
 pub use crate::channel::{ForwardedOutcome, PushForwarder};
 pub use crate::cluster::{
@@ -189,8 +190,18 @@ pub fn enforce_topic_revocations(endpoint: &EndpointHandle) {
 /// later, so a channel can keep the result.
 #[must_use]
 pub fn is_revoked_in(endpoint: &EndpointHandle, user: &str, topic: &str, issued_at: Option<SystemTime>) -> bool {
+    judge_in(endpoint, user, topic, issued_at) != TokenVerdict::Valid
+}
+
+/// Whether [`is_revoked_in`] holds only because the token is older than a revocation that is no longer kept.
+#[must_use]
+pub fn has_expired_in(endpoint: &EndpointHandle, user: &str, topic: &str, issued_at: Option<SystemTime>) -> bool {
+    judge_in(endpoint, user, topic, issued_at) == TokenVerdict::Expired
+}
+
+fn judge_in(endpoint: &EndpointHandle, user: &str, topic: &str, issued_at: Option<SystemTime>) -> TokenVerdict {
     let revocations = endpoint.pubsub().access().revocations();
-    revocations.is_some_and(|revocations| revocations.is_revoked_in(user, topic, issued_at, wall_time()))
+    revocations.map_or(TokenVerdict::Valid, |revocations| revocations.judge_in(user, topic, issued_at, wall_time()))
 }
 
 /// [`check_revocation`](EndpointHandle::check_revocation) for a token that may have a session.

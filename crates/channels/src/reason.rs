@@ -44,6 +44,9 @@ pub enum Reason {
     /// The server removed the client from the topic ([`EndpointHandle::kick`](crate::EndpointHandle::kick)). The client
     /// does not rejoin automatically.
     Kicked,
+    /// The standalone server revoked the client's token for the topic. The client may rejoin with a newer one.
+    #[doc(hidden)]
+    Revoked,
     /// The client's credentials expired.
     ///
     /// If only [the channel expired](crate::Context::expire_at), the client receives `phx_error` and rejoins with new
@@ -74,14 +77,20 @@ impl Reason {
             | Self::Shutdown
             | Self::ShutdownFor(_)
             | Self::Inactive
-            | Self::Kicked => true,
+            | Self::Kicked
+            | Self::Revoked => true,
             Self::Expired | Self::Crashed | Self::Other(_) => false,
         }
     }
 
     /// Whether the client has lost its right to be in the topic.
     pub(crate) fn is_dismissal(&self) -> bool {
-        matches!(self, Self::Kicked | Self::Expired)
+        self.is_kick() || *self == Self::Expired
+    }
+
+    /// Whether the client was removed from one topic, on request or by a revocation.
+    pub(crate) fn is_kick(&self) -> bool {
+        matches!(self, Self::Kicked | Self::Revoked)
     }
 
     /// The reason in a `phx_error`. Phoenix always sends `channel_crash`.
@@ -106,6 +115,7 @@ impl fmt::Display for Reason {
             Self::Shutdown => "shutdown",
             Self::Inactive => "inactive",
             Self::Kicked => "kicked",
+            Self::Revoked => "revoked",
             Self::Expired => "expired",
             Self::Crashed => "crashed",
             Self::ShutdownFor(reason) | Self::Other(reason) => reason,
@@ -129,6 +139,7 @@ mod tests {
             (Reason::ShutdownFor("tea".into()), true, "tea"),
             (Reason::Inactive, true, "inactive"),
             (Reason::Kicked, true, "kicked"),
+            (Reason::Revoked, true, "revoked"),
             (Reason::Expired, false, "expired"),
             (Reason::Crashed, false, "crashed"),
             (Reason::Other("weird".into()), false, "weird"),

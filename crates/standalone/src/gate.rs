@@ -86,8 +86,13 @@ impl AccessRules {
     }
 
     /// Builds the refusal that tells a client why it may not join `topic`. `tokens` includes those that are revoked
-    /// for the topic.
-    pub(crate) fn refuse_join(&self, topic: &str, tokens: Tokens<'_>) -> Refusal {
+    /// for the topic. `has_expired` recognizes a token that is only too old for the revocations that are still kept.
+    pub(crate) fn refuse_join(
+        &self,
+        topic: &str,
+        tokens: Tokens<'_>,
+        has_expired: impl Fn(&UserClaims) -> bool,
+    ) -> Refusal {
         let rules = || self.rules(tokens).filter(|(rule, _)| rule.has_rights());
         let obstacle = rules().find_map(|(rule, placeholders)| rule.obstacle(topic, placeholders));
         // If a token alone would allow the join, it must be revoked for this topic. The refusal names it as stale, so
@@ -96,6 +101,7 @@ impl AccessRules {
         let stale = candidates.find(|(_, claims)| self.rights(topic, [*claims, None]).join);
         let why = match &obstacle {
             _ if is_reserved(topic) => "the server reserves this topic",
+            _ if stale.is_some_and(|(_, claims)| claims.is_some_and(&has_expired)) => "the token has expired",
             _ if stale.is_some() => "the token is revoked for this topic",
             Some(obstacle) => obstacle,
             None if tokens.iter().all(Option::is_none) => "the topic is not public, and the client has no token",
@@ -231,6 +237,18 @@ mod tests {
     }
 
     #[test]
+    fn a_token_from_before_the_cutoff_is_stale_but_not_called_revoked() {
+        let rules = allowing("team:*");
+        let token = token(&rules, json!({}));
+        for (has_expired, why) in [(true, "the token has expired"), (false, "the token is revoked for this topic")] {
+            let refusal = rules.refuse_join("team:1", [Some(&token), None], |_| has_expired);
+            let payload: Value = refusal.payload().unwrap().parse().unwrap();
+            assert_eq!(payload["reason"], format!("missing the permission join in team:1: {why}"));
+            assert_eq!(payload["stale"], "socket");
+        }
+    }
+
+    #[test]
     fn a_refusal_names_its_cause() {
         for (pattern, topic, expected) in [
             ("org:{org}", "org:a", "claim org is missing"),
@@ -239,7 +257,7 @@ mod tests {
             ("*", "realtime:a", "reserves"),
         ] {
             let rules = allowing(pattern);
-            let refusal = rules.refuse_join(topic, [Some(&token(&rules, json!({}))), None]);
+            let refusal = rules.refuse_join(topic, [Some(&token(&rules, json!({}))), None], |_| false);
             assert!(refusal.to_string().contains(expected), "{refusal}");
         }
     }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tracing::{Instrument as _, Level};
 use wingbeat::channels::hooks::{
-    admit_relay, ask_for_credentials, is_pattern, is_revoked_in, log_refused_renewal, name_in_log,
+    admit_relay, ask_for_credentials, has_expired_in, is_pattern, is_revoked_in, log_refused_renewal, name_in_log,
 };
 use wingbeat::phoenix::hooks::{check_readable, shorten};
 use wingbeat::phoenix::{FromEvent, Name, PayloadCheck, PayloadError, PayloadRef, events};
@@ -124,7 +124,9 @@ impl Channel for Member {
         }
         member.rights = member.current_rights(cx);
         if !member.rights.join {
-            return Err(cx.state().refuse_join(topic, [cx.socket().claims.lock().as_ref(), member.claims.as_deref()]));
+            let has_expired = |claims: &UserClaims| has_expired_in(cx.endpoint(), &claims.sub, topic, claims.issued_at);
+            let of_socket = cx.socket().claims.lock();
+            return Err(cx.state().refuse_join(topic, [of_socket.as_ref(), member.claims.as_deref()], has_expired));
         }
         // The join still succeeds, because a backend can broadcast to a topic with such a name.
         if is_pattern(topic.as_str()) {

@@ -56,8 +56,12 @@ fn with_right(age: i64, right: &str) -> String {
 }
 
 fn revoke(server: &Running, body: &Value) {
+    post(server, "revoke", body);
+}
+
+fn post(server: &Running, route: &str, body: &Value) {
     let fields = format!("Host: h\r\nAuthorization: Bearer {API_KEY}\r\nContent-Length: {}", body.to_string().len());
-    let request = format!("POST /api/revoke HTTP/1.1\r\n{fields}\r\n\r\n{body}");
+    let request = format!("POST /api/{route} HTTP/1.1\r\n{fields}\r\n\r\n{body}");
     assert_eq!(Peer::connect(server.local_addr()).ask(&request).status, 200);
 }
 
@@ -78,6 +82,12 @@ impl User {
             }
             self.events.push(format!("{topic} {event}"));
         }
+    }
+
+    /// The event and the payload of the next message.
+    fn next(&mut self) -> Value {
+        let message: Value = serde_json::from_str(&self.peer.recv_text()).unwrap();
+        json!([message[3], message[4]])
     }
 
     fn join(&mut self, topic: &str, token: Option<&str>) -> String {
@@ -159,6 +169,42 @@ fn a_revocation_for_a_topic_judges_each_token_by_its_own_age() {
         assert_eq!(user.right_in("team:1"), expected, "{of_socket:?} {of_join:?}");
         user.join("team:2", token.as_deref());
         assert_eq!(user.right_in("team:2"), "send");
+    }
+}
+
+#[test]
+fn a_close_tells_a_revocation_from_a_kick() {
+    let server = start(&[]);
+    let mut user = User::connect(&server, &with_right(OLD, "join")).unwrap();
+    for (route, payload) in [("kick", json!({})), ("revoke", json!({ "reason": "revoked" }))] {
+        assert_eq!(user.join("team:1", None), "ok");
+        post(&server, route, &json!({ "id": 7, "topic": "team:1" }));
+        assert_eq!(user.next(), json!(["phx_close", payload]));
+    }
+    assert_eq!(user.join("team:1", Some(&with_right(NEW, "join"))), "ok");
+}
+
+#[test]
+fn a_kick_right_after_a_revocation_rejects_the_automatic_rejoin() {
+    let server = start(&["--allow", "team:*"]);
+    let mut user = User::connect(&server, &format!("{}&phx_history=1", sign(OLD, json!({})))).unwrap();
+    assert_eq!(user.join("team:1", None), "ok");
+    for route in ["revoke", "kick"] {
+        post(&server, route, &json!({ "id": 7, "topic": "team:1" }));
+    }
+    user.renew(&sign(NEW, json!({})));
+    assert_eq!(user.join("team:1", None), "kicked");
+    assert_eq!(user.next(), json!(["phx_close", {}]));
+    assert_eq!(user.join("team:1", None), "ok");
+}
+
+#[test]
+fn only_a_client_that_asks_is_told_that_joins_are_plain() {
+    let server = start(&[]);
+    let mut user = User::connect(&server, &sign(OLD, json!({}))).unwrap();
+    for (payload, response) in [(json!({}), json!({})), (json!({ "joins": true }), json!({ "joins": "plain" }))] {
+        user.peer.send_text(&json!([null, "1", "phoenix", "heartbeat", payload]).to_string());
+        assert_eq!(user.next(), json!(["phx_reply", { "status": "ok", "response": response }]));
     }
 }
 

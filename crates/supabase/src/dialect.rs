@@ -214,7 +214,7 @@ impl RealtimeState {
     fn mount_options(&self, check_origin: CheckOrigin) -> MountOptions {
         let v1: Arc<dyn Serializer> = Arc::new(SupabaseV1);
         let v2: Arc<dyn Serializer> = Arc::new(SupabaseV2);
-        MountOptions::new()
+        wingbeat_channels::hooks::supabase_mount_options()
             .with_serializers([(v1, "~> 1.0.0".to_owned()), (v2, "~> 2.0.0".to_owned())])
             .with_check_origin(check_origin)
             .with_max_frame_size(self.limits.max_message_bytes.max(self.limits.max_payload_bytes + FRAME_BYTES))

@@ -42,15 +42,18 @@ impl Revocations {
         verdict
     }
 
-    /// Whether a token of `user`, which was [accepted](Self::accept), gives no right in `topic`.
-    pub(crate) fn is_revoked_in(
+    /// Whether a token of `user`, which was [accepted](Self::accept), gives its rights in `topic`.
+    pub(crate) fn judge_in(
         &self,
         user: &str,
         topic: &str,
         issued_at: Option<SystemTime>,
         now: SystemTime,
-    ) -> bool {
-        self.is_in_use() && self.judge(&[RevocationKey::new(user, Some(topic))], issued_at, now) != TokenVerdict::Valid
+    ) -> TokenVerdict {
+        if !self.is_in_use() {
+            return TokenVerdict::Valid;
+        }
+        self.judge(&[RevocationKey::new(user, Some(topic))], issued_at, now)
     }
 
     /// If a refused token may have been signed just after the revocation, returns when to try a new one. Most tokens
@@ -120,7 +123,7 @@ mod tests {
 
     fn is_valid(map: &mut Revocations, id: &str, topic: Option<&str>, issued_at: Option<u64>, now: u64) -> bool {
         match topic {
-            Some(topic) => !map.is_revoked_in(id, topic, issued_at.map(time), time(now)),
+            Some(topic) => map.judge_in(id, topic, issued_at.map(time), time(now)) == Valid,
             None => map.accept(&TokenFacts::at(id, issued_at.map(time)), time(now)) == Valid,
         }
     }
@@ -202,6 +205,16 @@ mod tests {
         ] {
             assert_eq!(map.accept(&TokenFacts::at(id, Some(time(issued_at))), time(now)), expected, "{row:?}");
         }
+    }
+
+    #[test]
+    fn a_token_from_before_the_cutoff_has_expired_in_a_topic_unless_it_is_revoked_there() {
+        let mut map = map();
+        revoke(&mut map, "ada", None);
+        map.fit(RevocationSpace { all_bytes: 0, old_bytes: 0 }, time(400_000));
+        add(&mut map, &RevocationKey::new("bob", Some("team:1")), 450_000);
+        let judge = |user| map.judge_in(user, "team:1", Some(time(10_000)), time(500_000));
+        assert_eq!(["eve", "bob"].map(judge), [Expired, Revoked]);
     }
 
     #[test]

@@ -14,6 +14,7 @@ pub(crate) struct Removal {
     pub(crate) id: Topic,
     /// A topic makes the removal a kick. The other scopes make it a logout.
     pub(crate) scope: Scope,
+    pub(crate) cause: RemovalCause,
 }
 
 #[derive(serde::Deserialize)]
@@ -29,7 +30,7 @@ struct SessionLogoutPayload {
 
 impl Removal {
     pub(crate) fn logout(id: Topic) -> Self {
-        Self { id, scope: Scope::Everywhere }
+        Self { id, scope: Scope::Everywhere, cause: RemovalCause::Request }
     }
 
     /// Classifies a message to the topic `id`. Returns `None` for an ordinary broadcast. Call this only where a
@@ -47,13 +48,14 @@ impl Removal {
     fn parse_logout(id: &Topic, payload: &Payload) -> Self {
         let named = payload.parse::<SessionLogoutPayload>().ok();
         let session = named.and_then(|named| SessionId::from_text(&named.revoked_session));
-        Self { id: id.clone(), scope: session.map_or(Scope::Everywhere, Scope::Session) }
+        let scope = session.map_or(Scope::Everywhere, Scope::Session);
+        Self { id: id.clone(), scope, cause: RemovalCause::of(payload) }
     }
 
     #[cold]
     fn parse_kick(id: &Topic, payload: &Payload) -> Option<Self> {
         let KickPayload { topic } = payload.parse().ok()?;
-        Some(Self { id: id.clone(), scope: Scope::Topic(topic.into()) })
+        Some(Self { id: id.clone(), scope: Scope::Topic(topic.into()), cause: RemovalCause::of(payload) })
     }
 
     /// The event of the broadcast that carries this removal.
@@ -63,17 +65,10 @@ impl Removal {
 
     /// The payload of the broadcast that carries this removal.
     pub(crate) fn payload(&self) -> Payload {
-        match &self.scope {
-            Scope::Everywhere => Payload::empty(),
-            // Only a revocation logs out one session.
-            Scope::Session(_) => self.payload_of_revocation(),
-            Scope::Topic(topic) => Payload::json(&serde_json::json!({ "topic": topic.as_str() })).expect("a string"),
+        let mut payload = serde_json::json!({});
+        if self.cause == RemovalCause::Revocation {
+            payload["revoked"] = true.into();
         }
-    }
-
-    /// As [`payload`](Self::payload), for the removal that follows a revocation.
-    pub(crate) fn payload_of_revocation(&self) -> Payload {
-        let mut payload = serde_json::json!({ "revoked": true });
         match &self.scope {
             Scope::Everywhere => {}
             Scope::Session(session) => payload["revoked_session"] = session.to_text().into(),
@@ -83,7 +78,7 @@ impl Removal {
     }
 }
 
-/// Why a removal was sent. Only the log tells the causes apart.
+/// Why a removal was sent. A client that a revocation removes from a topic is told so, because it may return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RemovalCause {
     /// The application has asked for a logout or a kick.

@@ -15,7 +15,7 @@ use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, watch};
 use wingbeat_base::bucket::nanos;
 
-use super::removal::Removal;
+use super::removal::{Removal, RemovalCause};
 use super::scope::{Scope, SessionId};
 use crate::maps::shrink;
 use crate::reason::Reason;
@@ -105,6 +105,7 @@ enum RemovalKey<'a> {
     SessionLogout { id: &'a str, session: SessionId },
     AnyKick { id: &'a str },
     Kick { id: &'a str, topic: &'a str },
+    Revocation { id: &'a str, topic: &'a str },
 }
 
 impl Default for Removals {
@@ -124,7 +125,7 @@ impl Removals {
     /// Records a removal. Call this before the removal is posted to the workers, so that a socket that opens meanwhile
     /// finds it in this table. Returns the time of the removal, in nanoseconds since the start. No two removals have
     /// the same time.
-    pub(crate) fn note_removal(&self, Removal { id, scope }: &Removal) -> u64 {
+    pub(crate) fn note_removal(&self, Removal { id, scope, cause }: &Removal) -> u64 {
         self.change(|recent, time| {
             let mut add = |key: RemovalKey<'_>| recent.add(self.hasher.hash_one(key), time);
             match scope {
@@ -132,7 +133,10 @@ impl Removals {
                 Scope::Session(session) => add(RemovalKey::SessionLogout { id, session: *session }),
                 Scope::Topic(topic) => {
                     add(RemovalKey::AnyKick { id });
-                    add(RemovalKey::Kick { id, topic });
+                    add(match cause {
+                        RemovalCause::Request => RemovalKey::Kick { id, topic },
+                        RemovalCause::Revocation => RemovalKey::Revocation { id, topic },
+                    });
                 }
             }
         })
@@ -178,8 +182,8 @@ impl Removals {
         CheckedUpTo(self.changed_at.load(Ordering::Acquire).into())
     }
 
-    /// Returns `Closed` if the client was logged out after `checked`, and `Kicked` if it was kicked from `topic`.
-    /// Advances `checked` if no removal concerns the client, so that the next call takes no lock.
+    /// Returns `Closed` if the client was logged out after `checked`, and `Kicked` or `Revoked` if it was removed from
+    /// `topic`. Advances `checked` if no removal concerns the client, so that the next call takes no lock.
     #[inline]
     pub(crate) fn find(
         &self,
@@ -226,8 +230,12 @@ impl Removals {
         let assumed = if recent.unknown_until > since { if_unknown } else { None };
         // After a kick from any topic, `checked` must not advance: a later call may ask about that topic.
         if has(RemovalKey::AnyKick { id }) {
-            let is_kicked = topic.is_some_and(|topic| has(RemovalKey::Kick { id, topic }));
-            return if is_kicked { Some(&Reason::Kicked) } else { assumed };
+            return match topic {
+                // A kick is final, so it counts for more than a revocation.
+                Some(topic) if has(RemovalKey::Kick { id, topic }) => Some(&Reason::Kicked),
+                Some(topic) if has(RemovalKey::Revocation { id, topic }) => Some(&Reason::Revoked),
+                _ => assumed,
+            };
         }
         if assumed.is_none() {
             checked.advance(self.changed_at.load(Ordering::Acquire));
@@ -292,7 +300,21 @@ mod tests {
     use super::*;
 
     fn removal(id: &str, topic: Option<&str>) -> Removal {
-        RevocationKey::new(id, topic).to_removal()
+        Removal { cause: RemovalCause::Request, ..RevocationKey::new(id, topic).to_removal() }
+    }
+
+    #[test]
+    fn a_kick_counts_for_more_than_an_earlier_or_a_later_revocation() {
+        let removals = Removals::default();
+        let checked = removals.up_to_now();
+        let revocation = RevocationKey::new("ada", Some("a")).to_removal();
+        let kick = removal("ada", Some("a"));
+        for (removal, reason) in
+            [(&revocation, Reason::Revoked), (&kick, Reason::Kicked), (&revocation, Reason::Kicked)]
+        {
+            removals.note_removal(removal);
+            assert_eq!(removals.find(Some("ada"), SessionId::NONE, Some("a"), &checked), Some(&reason));
+        }
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use wingbeat_phoenix::Topic;
 
-use super::removal::Removal;
+use super::removal::{Removal, RemovalCause};
 use super::scope::{Scope, SessionId};
 use crate::refusal::to_millis;
 
@@ -52,7 +52,7 @@ impl RevocationKey {
 
     /// The logout or the kick that ends what the revoked tokens have opened.
     pub(crate) fn to_removal(&self) -> Removal {
-        Removal { id: self.user.clone(), scope: self.scope.clone() }
+        Removal { id: self.user.clone(), scope: self.scope.clone(), cause: RemovalCause::Revocation }
     }
 
     /// The bytes that a revocation with this key counts for.

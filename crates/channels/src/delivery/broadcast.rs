@@ -136,8 +136,8 @@ impl Broadcast {
         stamp: Stamp,
     ) -> Self {
         let mut data = BroadcastData::new(context, topic, event, payload, except, Some(stamp));
-        if let Some(Removal { scope: Scope::Everywhere, .. }) = Removal::of(&data.topic, event, &data.payload) {
-            data.logout_in_log = Some(RemovalCause::of(&data.payload));
+        if let Some(Removal { scope: Scope::Everywhere, cause, .. }) = Removal::of(&data.topic, event, &data.payload) {
+            data.logout_in_log = Some(cause);
         }
         Self(Arc::new(data))
     }
@@ -341,7 +341,7 @@ mod tests {
     fn a_logout_from_the_log_stays_one_without_its_position() {
         let position = Position { mark: 1, place: LogPlace::default() };
         let stamp = Stamp { position, author: None, sent_at: SystemTime::UNIX_EPOCH };
-        let revoked = Removal::logout("ada".into()).payload_of_revocation();
+        let revoked = Removal { cause: RemovalCause::Revocation, ..Removal::logout("ada".into()) }.payload();
         for (event, payload, expected) in [
             (events::DISCONNECT, Payload::empty(), Some(RemovalCause::Request)),
             (events::DISCONNECT, revoked.clone(), Some(RemovalCause::Revocation)),

@@ -74,6 +74,12 @@ impl WorkerProgress {
         if self.are_in_step(channels) && !self.owes_gaps() { self.delivered(feed) } else { None }
     }
 
+    /// Whether `member` has got all messages of `topic` so far, and cannot be owed a gap.
+    pub(crate) fn has_missed_nothing(&self, feed: &Feed, topic: &Topic, member: MemberId) -> bool {
+        let has_stray = feed.patterns().find(topic).is_some_and(|history| feed.has_stray(history, topic));
+        !has_stray && self.position(feed, member..=member).is_some()
+    }
+
     /// Whether these members are at the position that the worker has delivered.
     pub(crate) fn are_in_step(&self, members: RangeInclusive<MemberId>) -> bool {
         !self.standings.borrow().has_any(members)

@@ -9,10 +9,22 @@ use crate::socket::MountOptions;
 use crate::token::{SecretError, Tokens};
 
 /// The default options for the socket of the standalone server. Unlike an application's, its rejections have public
-/// reasons, and all its channels handle `reauth` and `phx_presence`.
+/// reasons, all its channels handle `reauth` and `phx_presence`, and their joins bring no data of their own.
 #[must_use]
 pub fn standalone_mount_options() -> MountOptions {
-    MountOptions { has_public_reasons: true, renews_channels: true, takes_presence_states: true, ..MountOptions::new() }
+    MountOptions {
+        has_public_reasons: true,
+        renews_channels: true,
+        takes_presence_states: true,
+        has_plain_joins: true,
+        ..MountOptions::new()
+    }
+}
+
+/// The default options for the socket of Supabase's clients, whose protocol has no close with a reason.
+#[must_use]
+pub fn supabase_mount_options() -> MountOptions {
+    MountOptions { tells_revocations: false, ..MountOptions::new() }
 }
 
 /// Checks the secret of `config`, if it has one, without starting an endpoint.

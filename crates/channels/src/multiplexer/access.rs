@@ -5,7 +5,7 @@
 //! The check itself ends no channel. An event or an alarm does that later. It is already in the worker's inbox, behind
 //! the earlier broadcasts, which the client must still get.
 
-use wingbeat_phoenix::{Message, Outgoing, Ref, Topic, events};
+use wingbeat_phoenix::{Message, Ref, Topic, events};
 use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
@@ -59,14 +59,14 @@ impl OpenSocket<'_> {
     /// answer: in the other cases, the connection is about to close.
     #[cold]
     pub(super) fn refuse_removed(&self, message: &Message<'_>, reason: &Reason, cx: &mut transport::Context<'_>) {
-        if *reason != Reason::Kicked {
+        if !reason.is_kick() {
             return;
         }
         let Some(topic) = message.topic.as_str() else { return };
         match message.event.as_str() {
             Some(events::JOIN) => {
-                self.refuse(&message.join_ref, message, &reason.to_string(), cx);
-                self.send(&Outgoing::Close { join_ref: message.join_ref.clone(), topic }, cx);
+                self.refuse(&message.join_ref, message, &self.told_reason(reason).to_string(), cx);
+                self.send_close(message.join_ref.clone(), topic, reason, cx);
             }
             Some(events::LEAVE) => self.reply(&message.join_ref, message, "ok", None, cx),
             _ => self.refuse(&Ref::NULL, message, "unmatched topic", cx),
@@ -87,7 +87,15 @@ impl OpenSocket<'_> {
         if !self.client.is_logged_out() {
             self.client.checked.advance(time);
         }
-        self.removal_cause = cause;
-        self.end_kicked_channel(topic, cx);
+        match cause {
+            RemovalCause::Request => {
+                self.kick_returning_client(topic);
+                self.end_kicked_channel(topic, Reason::Kicked, cx);
+            }
+            RemovalCause::Revocation => {
+                self.expect_return(topic);
+                self.end_kicked_channel(topic, Reason::Revoked, cx);
+            }
+        }
     }
 }

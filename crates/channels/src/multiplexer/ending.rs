@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use wingbeat_phoenix::{Message, MessageBuf, Outgoing, Topic, events};
+use wingbeat_phoenix::{Message, MessageBuf, Outgoing, Ref, Topic, events};
 use wingbeat_transport as transport;
 use wingbeat_websocket::CloseCode;
 
@@ -42,16 +42,23 @@ impl OpenSocket<'_> {
         self.unsubscribe(index, join, reason, cx);
         self.block_replies_if_dismissed(join.instance, reason, cx);
         let slot = self.slots.remove(index);
-        self.send_close(&join.join_ref, &slot.topic, reason, cx);
+        self.send_close(join.join_ref.given(), &slot.topic, reason, cx);
         self.terminate(&slot.topic, join.instance, actor, reason);
     }
 
-    /// Sends `phx_close`. As in Phoenix, its payload has no reason, except for a kicked client of server-sent events.
-    /// That client needs to learn of the kick, because it would otherwise reconnect by itself.
-    fn send_close(&self, join_ref: &JoinRef, topic: &str, reason: &Reason, cx: &mut transport::Context<'_>) {
-        let tells_reason = *reason == Reason::Kicked && self.client.is_sse();
+    /// The reason that the client is told. Supabase's clients can't return after a revocation, so it is a kick for them.
+    pub(super) fn told_reason<'r>(&self, reason: &'r Reason) -> &'r Reason {
+        let is_hidden = *reason == Reason::Revoked && !self.client.mounted.options.tells_revocations;
+        if is_hidden { &Reason::Kicked } else { reason }
+    }
+
+    /// Sends `phx_close`. As in Phoenix, its payload has no reason, with two exceptions. After a revocation, the client
+    /// may return with a newer token. And a client of server-sent events needs to learn of a kick, because it would
+    /// otherwise reconnect by itself.
+    pub(super) fn send_close(&self, join_ref: Ref<'_>, topic: &str, reason: &Reason, cx: &mut transport::Context<'_>) {
+        let reason = self.told_reason(reason);
+        let tells_reason = *reason == Reason::Revoked || (*reason == Reason::Kicked && self.client.is_sse());
         let refusal = tells_reason.then(|| Refusal::reason(reason));
-        let join_ref = join_ref.given();
         match refusal.as_ref().and_then(Refusal::payload) {
             Some(payload) => self.send(&Outgoing::Push { join_ref, topic, event: events::CLOSE, payload }, cx),
             None => self.send(&Outgoing::Close { join_ref, topic }, cx),
@@ -80,11 +87,11 @@ impl OpenSocket<'_> {
 
     /// Ends the client's channel in `topic`. Later messages are handled as for any topic without a channel, so the
     /// client may join again.
-    pub(super) fn end_kicked_channel(&mut self, topic: &Topic, cx: &mut transport::Context<'_>) {
+    pub(super) fn end_kicked_channel(&mut self, topic: &Topic, reason: Reason, cx: &mut transport::Context<'_>) {
         let Some(index) = self.slots.find(topic) else { return };
         match self.slots.take(index) {
-            SlotStage::Idle(join, actor) => self.close(index, &join, actor, &Reason::Kicked, cx),
-            SlotStage::Busy(busy) => self.interrupt(index, busy, Reason::Kicked, cx),
+            SlotStage::Idle(join, actor) => self.close(index, &join, actor, &reason, cx),
+            SlotStage::Busy(busy) => self.interrupt(index, busy, reason, cx),
             SlotStage::Vacant => {}
         }
     }
@@ -101,7 +108,7 @@ impl OpenSocket<'_> {
         let topic = self.slots[index].topic.clone();
         self.withdraw_work(&topic, &mut busy, &reason, cx);
         // Take the queued joins of a kicked client out of the mailbox, to refuse them below. They would undo the kick.
-        let queued_joins = if reason == Reason::Kicked { busy.mailbox.take_joins() } else { Vec::new() };
+        let queued_joins = if reason.is_kick() { busy.mailbox.take_joins() } else { Vec::new() };
         let held_bytes = busy.callback_bytes - busy.handed_over_bytes();
 
         // Tell the client. `error_to` is the join that gets `phx_error` later, once the channel has terminated.
@@ -109,11 +116,11 @@ impl OpenSocket<'_> {
             // The channel is ending already, so its task needs no change.
             TaskActivity::Ending(_) => {
                 self.slots[index].stage = SlotStage::Busy(busy);
-                return self.refuse_joins(&topic, &queued_joins, cx);
+                return self.refuse_joins(&topic, &queued_joins, &reason, cx);
             }
             TaskActivity::Handling(join, _) if reason.is_graceful() => {
                 self.unsubscribe(index, &join, &reason, cx);
-                self.send_close(&join.join_ref, &topic, &reason, cx);
+                self.send_close(join.join_ref.given(), &topic, &reason, cx);
                 None
             }
             TaskActivity::Handling(join, _) => {
@@ -134,7 +141,7 @@ impl OpenSocket<'_> {
                 None
             }
         };
-        self.refuse_joins(&topic, &queued_joins, cx);
+        self.refuse_joins(&topic, &queued_joins, &reason, cx);
 
         // The task keeps the callback's message in memory, so it takes over counting those bytes.
         busy.task.cancel(reason.clone(), self.charge_for_task(held_bytes, cx));
@@ -180,9 +187,9 @@ impl OpenSocket<'_> {
     }
 
     /// Refuses the joins that have waited in the mailbox of a client that is kicked.
-    fn refuse_joins(&self, topic: &Topic, joins: &[MessageBuf], cx: &mut transport::Context<'_>) {
+    fn refuse_joins(&self, topic: &Topic, joins: &[MessageBuf], reason: &Reason, cx: &mut transport::Context<'_>) {
         for join in joins {
-            self.refuse_for_good(topic, join, None, &Reason::Kicked, cx);
+            self.refuse_for_good(topic, join, None, reason, cx);
         }
     }
 
@@ -197,9 +204,9 @@ impl OpenSocket<'_> {
         cx: &mut transport::Context<'_>,
     ) {
         let join = join.to_message(topic);
-        self.refuse(&join.join_ref, &join, &reason.to_string(), cx);
+        self.refuse(&join.join_ref, &join, &self.told_reason(reason).to_string(), cx);
         self.close_replaced(topic, replaces, cx);
-        self.send(&Outgoing::Close { join_ref: join.join_ref, topic }, cx);
+        self.send_close(join.join_ref, topic, reason, cx);
     }
 
     /// Ends a channel with an error: `terminate` runs first, then the client gets `phx_error` (protocol.md, "Leaving,

@@ -16,15 +16,21 @@ struct Heartbeat {
     hidden: bool,
     /// The client wants to repeat its join of this topic, which would drop the pushes that the channel has not handled.
     topic: Option<String>,
+    /// The client asks what a join brings, to avoid repeating one.
+    joins: bool,
 }
 
-/// The response to a heartbeat that names a topic.
+/// The response to a heartbeat that asks a question.
 #[derive(Serialize)]
 struct HeartbeatResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     at: Option<String>,
     /// Whether the channel of the heartbeat's topic has handled all earlier pushes.
-    idle: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    idle: Option<bool>,
+    /// `plain` if a join brings nothing but the presence list and the history.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    joins: Option<&'static str>,
 }
 
 impl OpenSocket<'_> {
@@ -36,9 +42,11 @@ impl OpenSocket<'_> {
         if self.client.transport == Transport::WebSocket {
             cx.replace_heartbeats_by_pings(heartbeat.hidden);
         }
-        let response = if let Some(index) = heartbeat.topic.and_then(|topic| self.find_slot(&topic)) {
-            let idle = !matches!(self.slots[index].stage, SlotStage::Busy(_));
-            Payload::json(&HeartbeatResponse { at: self.position_text(cx), idle }).ok()
+        let slot = heartbeat.topic.and_then(|topic| self.find_slot(&topic));
+        let idle = slot.map(|index| !matches!(self.slots[index].stage, SlotStage::Busy(_)));
+        let joins = (heartbeat.joins && self.client.mounted.options.has_plain_joins).then_some("plain");
+        let response = if idle.is_some() || joins.is_some() {
+            Payload::json(&HeartbeatResponse { at: self.position_text(cx), idle, joins }).ok()
         } else {
             self.position(cx)
         };

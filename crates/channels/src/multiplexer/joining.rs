@@ -209,14 +209,15 @@ impl OpenSocket<'_> {
         cx: &mut transport::Context<'_>,
     ) {
         let join_ref = joining.join_ref.clone();
+        let reason = self.told_reason(reason);
         let refusal =
             if *reason == Reason::Expired { Refusal::reason(reason.error()) } else { Refusal::reason(reason) };
         story::refused_join(self.client, Some(topic), &refusal.to_string());
         self.finish_join(topic.clone(), joining, CallbackEnd::Refused(refusal), cx);
-        // Send `phx_close`, so that the client does not try the join again. An expired or disconnected client gets
+        // Send `phx_close`, so that the client does not retry the same join. An expired or disconnected client gets
         // none, because it should try again with a new token or connection.
         if !matches!(reason, Reason::Expired | Reason::Closed) {
-            self.send(&Outgoing::Close { join_ref: join_ref.given(), topic }, cx);
+            self.send_close(join_ref.given(), topic, reason, cx);
         }
     }
 

@@ -79,7 +79,7 @@ impl OpenSocket<'_> {
 
     /// As [`unsubscribe`](Self::unsubscribe), but the client still gets broadcasts.
     pub(super) fn note_channel_end(&mut self, index: usize, join: &ActiveJoin, reason: &Reason) {
-        story::left(self.client, &self.slots[index].topic, reason, self.removal_cause);
+        story::left(self.client, &self.slots[index].topic, reason);
         self.end_questions(join.instance);
     }
 

@@ -19,7 +19,7 @@ use super::late_kicks::LateKicks;
 use super::listing::unix_seconds;
 use super::open_questions::OpenQuestions;
 use super::slots::TopicSlots;
-use crate::access::{CurrentSession, RemovalCause};
+use crate::access::CurrentSession;
 use crate::delivery::{DeliveryLane, Member, MemberId, MemberIndex, SOCKET};
 use crate::limits::{Buckets, CountedConnection};
 use crate::online::OnlineSocket;
@@ -65,8 +65,6 @@ pub(super) struct OpenSocket<'a> {
     /// Set when a first join has found no memory. The client is sent away at the end of the current event, because the
     /// callers of a join expect the slots to stay.
     pub(super) must_leave: bool,
-    /// For the log: the cause of the kick, if the current event is one.
-    pub(super) removal_cause: RemovalCause,
 }
 
 /// State that few clients need. It is boxed to save memory for the other clients. Its larger fields are boxed too,
@@ -175,7 +173,6 @@ impl SocketState {
             rare,
             has_ended: false,
             must_leave: false,
-            removal_cause: RemovalCause::Request,
         }
     }
 }

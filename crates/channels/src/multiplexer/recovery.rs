@@ -14,7 +14,7 @@ use wingbeat_phoenix::{Outgoing, Payload, Topic, events};
 use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
-use super::slots::JoinRef;
+use super::slots::{ActiveJoin, JoinRef};
 use crate::cluster::Health;
 use crate::delivery::{Broadcast, Interest, Member, MemberId, MemberIndex, Position};
 use crate::history::{Feed, HistoryAnswer, HistoryId, HistoryRequest, RecoveryState, ReplayClient, gap, not_kept};
@@ -107,6 +107,19 @@ impl OpenSocket<'_> {
             deliveries.replay(feed, topic, member).resume(&mut ReplayOutput { socket: self, channel, cx });
         }
         histories.free_replays_later();
+    }
+
+    /// Whether `join` is still a member of `topic`, and its client is owed neither a message nor a gap. The end of the
+    /// membership would drop what it is owed.
+    pub(super) fn has_missed_nothing(&self, topic: &Topic, join: &ActiveJoin, cx: &mut transport::Context<'_>) -> bool {
+        let deliveries = Deliveries::of(cx.turn());
+        let Some(member) = join.member_index.and_then(|index| deliveries.member(topic, index)) else { return false };
+        match self.feed() {
+            Some(feed) if self.gets_positions(&member) => {
+                deliveries.catch_up(feed, cx.turn()).has_missed_nothing(feed, topic, member.id)
+            }
+            _ => true,
+        }
     }
 
     /// The payload of the reply to a heartbeat: the position up to which the client has got all messages of its topics

@@ -65,12 +65,12 @@ impl OpenSocket<'_> {
     }
 
     /// Call this just before the reply to an accepted join. Ends the membership of the join that it replaces, and tells
-    /// the client if that membership has lasted until now. A room's snapshot replaces the client's state, so a client
-    /// that enters a room is not told.
+    /// the client if that membership has brought it every broadcast until now. A room's snapshot replaces the client's
+    /// state, so a client that enters a room is not told.
     pub(super) fn hand_over(&self, topic: &Topic, joining: &mut Joining, cx: &mut transport::Context<'_>) {
         let Some(old) = &mut joining.replaces else { return };
         let member = MemberId { connection: self.client.connection.id(), instance: joining.instance };
-        if old.member_index.is_some() && !Deliveries::of(cx.turn()).is_entering_room(topic, member) {
+        if self.has_missed_nothing(topic, old, cx) && !Deliveries::of(cx.turn()).is_entering_room(topic, member) {
             let join_ref = old.join_ref.stamp().as_ref();
             self.send(&Outgoing::Push { join_ref, topic, event: events::HANDOVER, payload: &Payload::empty() }, cx);
         }

@@ -243,7 +243,7 @@ impl Destination for Arc<Histories> {
 
     fn remove(&self, removal: Removal) {
         // After an error, either the worker has ended, or the node closes all sockets with an id.
-        let _ = self.local.remove(&removal, removal.payload_of_revocation(), None);
+        let _ = self.local.remove(&removal, removal.payload(), None);
     }
 }
 

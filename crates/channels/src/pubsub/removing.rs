@@ -3,7 +3,7 @@
 use wingbeat_phoenix::{Payload, Topic};
 
 use super::{BroadcastError, PubSub};
-use crate::access::{Removal, Scope};
+use crate::access::{Removal, RemovalCause, Scope};
 use crate::delivery::SubscriberId;
 
 impl PubSub {
@@ -15,13 +15,13 @@ impl PubSub {
 
     /// Ends the channels of all sockets with this `id` in `topic`, on all nodes.
     pub(crate) fn kick(&self, id: &Topic, topic: &Topic) -> Result<(), BroadcastError> {
-        let removal = Removal { id: id.clone(), scope: Scope::Topic(topic.clone()) };
+        let removal = Removal { id: id.clone(), scope: Scope::Topic(topic.clone()), cause: RemovalCause::Request };
         self.send_removal(&removal, removal.payload(), None)
     }
 
     /// Sends the logout or the kick that follows a revocation.
     pub(crate) fn remove_revoked(&self, removal: &Removal) -> Result<(), BroadcastError> {
-        self.send_removal(removal, removal.payload_of_revocation(), None)
+        self.send_removal(removal, removal.payload(), None)
     }
 
     /// Carries out a removal on this node, and sends it to all others.

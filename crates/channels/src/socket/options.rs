@@ -160,6 +160,11 @@ pub struct MountOptions {
     pub(crate) renews_channels: bool,
     /// Whether the channels handle `phx_presence`. Default: no, the server replies with an error.
     pub(crate) takes_presence_states: bool,
+    /// Whether a join brings nothing but the presence list and the history. Default: no, because `join` may reply with
+    /// data or push it.
+    pub(crate) has_plain_joins: bool,
+    /// Whether a client learns that a revocation, and not a kick, has removed it from a topic. Default: yes.
+    pub(crate) tells_revocations: bool,
     /// Finds the session of a client, see [`with_session`](Self::with_session). Default: `None`.
     pub(crate) session: Option<SessionHook>,
     /// Values for all connections of this mount, by type.
@@ -197,6 +202,8 @@ impl Default for MountOptions {
             has_public_reasons: false,
             renews_channels: false,
             takes_presence_states: false,
+            has_plain_joins: false,
+            tells_revocations: true,
             log: Some(Level::INFO),
             transport_log: None,
             drainer: Drainer::default(),

@@ -71,9 +71,9 @@ pub(crate) fn refused_renewal(client: &Client, topic: Option<&str>, refusal: &Re
     );
 }
 
-/// A channel has ended, and its connection stays. `removal` is the cause of a kick.
-pub(crate) fn left(client: &Client, topic: &str, reason: &Reason, removal: RemovalCause) {
-    tell!(client, "left a topic", topic = &*shown_topic(client, topic), reason = shown_reason(client, reason, removal));
+/// A channel has ended, and its connection stays.
+pub(crate) fn left(client: &Client, topic: &str, reason: &Reason) {
+    tell!(client, "left a topic", topic = &*shown_topic(client, topic), reason = shown_reason(client, reason));
 }
 
 /// The server closes the connection with `code`.
@@ -109,11 +109,11 @@ fn shown_refusal(client: &Client, refusal: &Refusal, sent: &Payload) -> String {
     reason.or_else(|| refusal.token_error()).unwrap_or_else(|| REFUSED.into())
 }
 
-fn shown_reason(client: &Client, reason: &Reason, removal: RemovalCause) -> String {
+fn shown_reason(client: &Client, reason: &Reason) -> String {
     match reason {
         Reason::Left => "left by the client".into(),
         Reason::Expired => EXPIRED.into(),
-        Reason::Kicked if removal == RemovalCause::Revocation => REVOKED.into(),
+        Reason::Revoked => REVOKED.into(),
         Reason::Normal | Reason::Shutdown => "ended by the channel".into(),
         _ => filter::reason(&reason.to_string(), &Value::Null, &client.telemetry().redaction),
     }

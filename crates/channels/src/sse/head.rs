@@ -23,7 +23,7 @@ pub(super) enum LineKind {
     History,
     /// `phx_close` or `phx_error`: a channel has ended, which also ends the stream.
     Last,
-    /// `phx_close` after a kick. The other topics of the stream go on.
+    /// `phx_close` after a kick or a revocation. The other topics of the stream go on.
     Kicked,
     /// The reply to a heartbeat, which the HTTP client does not get. The head's `detail` is one position for all topics
     /// with history.

@@ -101,7 +101,8 @@ fn write_event(topic: &str, event: &str, payload: &Payload, position: &Ref<'_>, 
 }
 
 fn is_kick(close: &Payload) -> bool {
-    close.parse::<serde_json::Value>().is_ok_and(|close| close["reason"] == Reason::Kicked.to_string())
+    let Ok(close) = close.parse::<serde_json::Value>() else { return false };
+    [Reason::Kicked, Reason::Revoked].iter().any(|reason| close["reason"] == reason.to_string())
 }
 
 /// Writes a reply. A stream sends its joins with the ref `phx_join` and its heartbeats with the ref `heartbeat`, so

@@ -15,7 +15,7 @@ use wingbeat_transport::{EncodedMessage, SendError};
 
 use super::event::{PostedRemoval, WorkerEvent};
 use super::post::{self, Poster};
-use crate::access::{Access, Missed, Removal, RemovalCause};
+use crate::access::{Access, Missed, Removal};
 use crate::delivery::{Broadcast, BroadcastContext, MemberId, SubscriberId, Subscribers, WorkerSet};
 use crate::history::Feed;
 
@@ -145,7 +145,7 @@ impl LocalDelivery {
         let posted = Arc::new(PostedRemoval {
             broadcast: broadcast.clone(),
             scope: removal.scope.clone(),
-            cause: RemovalCause::of(broadcast.payload()),
+            cause: removal.cause,
             time,
             _bytes: bytes,
         });

@@ -46,8 +46,8 @@ fn a_revocation_that_is_written_back_ends_a_join_in_progress_on_a_late_node() {
         String::from_utf8_lossy(&entries.concat()).contains("at_ms")
     });
     brokers[1].change(|state| state.entries.extend(entries));
-    assert!(client.recv().contains(r#"{"reason":"kicked"}"#));
-    assert!(client.recv().contains(r#""room:slow","phx_close""#));
+    assert!(client.recv().contains(r#"{"reason":"revoked"}"#));
+    client.expect(&[r#"["2",null,"room:slow","phx_close",{"reason":"revoked"}]"#]);
     late.handle.broadcast("room:1", "said", json!({})).unwrap();
     client.expect(&[r#"[null,null,"room:1","said",{}]"#]);
     assert_eq!(["room:slow", "room:1"].map(|topic| is_revoked_in(&late.handle, "users:7", topic, None)), [true, false]);

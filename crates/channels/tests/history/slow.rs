@@ -42,6 +42,20 @@ fn broadcasts_that_are_not_logged_do_not_wait_for_a_replay() {
 }
 
 #[test]
+fn a_second_join_gets_a_handover_only_if_the_first_is_owed_nothing() {
+    let server = serve(History::new().with_max_messages(COUNT));
+    say_much(&server, "chat:1");
+    for (last, next_event) in [(0, "phx_handover"), (COUNT, "phx_reply")] {
+        let mut client = server.connect("2.0.0&phx_history=1");
+        join(&mut client, &json!({ "last": last }));
+        client.send(r#"["2","2","chat:1","phx_join",{}]"#);
+        let (count, event, _) = read_said(&mut client);
+        assert!(count < COUNT, "the second join interrupts the replay");
+        assert_eq!(event, next_event);
+    }
+}
+
+#[test]
 fn a_replay_of_large_messages_does_not_overflow_the_output() {
     let (server, pad) = (serve(History::new()), "x".repeat(400_000));
     for number in 0..60 {

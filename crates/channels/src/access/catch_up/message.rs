@@ -66,4 +66,7 @@ pub(crate) struct RemovalRecord {
     /// Set if only one session is logged out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) session: Option<String>,
+    /// Whether the removal follows a revocation.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_revocation: bool,
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use wingbeat_phoenix::Topic;
 
 use super::message::{AgedNumber, RemovalRecord};
-use crate::access::{Removal, Scope, SessionId};
+use crate::access::{Removal, RemovalCause, Scope, SessionId};
 
 /// The memory of a removal besides its text, roughly.
 const OVERHEAD_BYTES: usize = 128;
@@ -35,9 +35,10 @@ impl DatedNumber {
 }
 
 impl RemovalRecord {
-    pub(crate) fn new(at: AgedNumber, Removal { id, scope }: &Removal) -> Self {
+    pub(crate) fn new(at: AgedNumber, Removal { id, scope, cause }: &Removal) -> Self {
         let session = if let Scope::Session(session) = scope { Some(session.to_text()) } else { None };
-        Self { at, id: id.to_string(), topic: scope.topic().map(Topic::to_string), session }
+        let is_revocation = *cause == RemovalCause::Revocation;
+        Self { at, id: id.to_string(), topic: scope.topic().map(Topic::to_string), session, is_revocation }
     }
 
     pub(super) fn into_removal(self) -> Removal {
@@ -45,7 +46,8 @@ impl RemovalRecord {
             Some(topic) => Scope::Topic(topic.into()),
             None => self.session.as_deref().and_then(SessionId::from_text).map_or(Scope::Everywhere, Scope::Session),
         };
-        Removal { id: self.id.into(), scope }
+        let cause = if self.is_revocation { RemovalCause::Revocation } else { RemovalCause::Request };
+        Removal { id: self.id.into(), scope, cause }
     }
 }
 
@@ -142,6 +144,24 @@ impl RemovalSeries {
     }
 }
 
-fn bytes_of(Removal { id, scope }: &Removal) -> usize {
+fn bytes_of(Removal { id, scope, .. }: &Removal) -> usize {
     OVERHEAD_BYTES + id.len() + scope.topic().map_or(0, |topic| topic.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_keeps_the_cause_of_a_kick() {
+        for (cause, text) in [
+            (RemovalCause::Request, r#"{"at":[1,0],"id":"ada","topic":"a"}"#),
+            (RemovalCause::Revocation, r#"{"at":[1,0],"id":"ada","topic":"a","is_revocation":true}"#),
+        ] {
+            let removal = Removal { id: "ada".into(), scope: Scope::Topic("a".into()), cause };
+            assert_eq!(serde_json::to_string(&RemovalRecord::new(AgedNumber(1, 0), &removal)).unwrap(), text);
+            assert_eq!(serde_json::from_str::<RemovalRecord>(text).unwrap().into_removal(), removal);
+            assert_eq!(Removal::of(&removal.id, removal.event(), &removal.payload()), Some(removal));
+        }
+    }
 }

@@ -368,7 +368,13 @@ fn no_number_in_a_message_makes_the_journal_panic() {
                 _ => CatchUpMessage::Answer {
                     run,
                     forgotten: other,
-                    records: vec![RemovalRecord { at, id: "a".into(), topic: None, session: None }],
+                    records: vec![RemovalRecord {
+                        at,
+                        id: "a".into(),
+                        topic: None,
+                        session: None,
+                        is_revocation: false,
+                    }],
                 },
             };
             assert!(journal.handle_message("other", message, now).len() <= 1);
