@@ -13,7 +13,7 @@ import { brotliCompressSync, gzipSync } from "node:zlib";
 
 import { installFolder, installTarball } from "./application.js";
 
-const LIMIT_BYTES = 24 * 1024;
+const LIMIT_BYTES = 26 * 1024;
 
 const beside = (path) => fileURLToPath(new URL(path, import.meta.url));
 const run = promisify(execFile);

@@ -148,9 +148,16 @@ async function reconnect(tutorial, ann) {
 }
 
 /** @param {Tutorial} tutorial */
+function secretOf({ reader }) {
+  return /JWT_SECRET=(\w+)/.exec(readFileSync(join(reader.folder, ".env"), "utf8"))?.[1];
+}
+
+/** @param {Tutorial} tutorial */
 async function removeFromTeam(tutorial) {
   const cleo = await open(tutorial, "cleo");
   await cleo.getByText("Online:").waitFor();
+  // The tutorial's backend grants the topic to everybody, so the page would rejoin with its next token.
+  await cleo.route("**/token", (route) => route.fulfill({ json: { id: "cleo", token: sign({ sub: "cleo" }, secretOf(tutorial)) } }));
   await revoke(tutorial, "cleo", "team:1");
   await cleo.getByText("Online:").waitFor({ state: "hidden" });
   await cleo.close();
@@ -158,7 +165,7 @@ async function removeFromTeam(tutorial) {
 
 /** The backend's tokens last ten minutes, so the test signs shorter ones. @param {Tutorial} tutorial @param {Page} ann */
 async function outlastToken(tutorial, ann) {
-  const secret = /JWT_SECRET=(\w+)/.exec(readFileSync(join(tutorial.reader.folder, ".env"), "utf8"))?.[1];
+  const secret = secretOf(tutorial);
   const bob = await browser.newPage();
   /** @type {number[]} */
   const expiries = [];

@@ -131,7 +131,7 @@ describe("revocations", { concurrency: 4 }, () => {
     await api(node, "revoke", { id: 7, topic: "team:1" });
     await tell(node, 2);
     const after = await open.until(2);
-    assert.deepEqual(after.events, ["phx_close kicked"]);
+    assert.deepEqual(after.events, ["phx_close revoked"]);
     await tell(node, 3);
     for (const { id } of [before, after]) {
       assert.deepEqual((await (await stream(node, token, id)).until(3)).events, ["phx_reply error"]);

@@ -21,8 +21,8 @@ import { Transcript } from "./transcript.js";
 
 /** More messages than any history keeps for one topic. */
 const WHOLE_HISTORY = 2 ** 31 - 1;
-/** The reasons of rejected joins that describe the node or the connection, and not the client's permissions. */
-const TEMPORARY_REASONS = ["not ready", "unavailable", "join timeout", "closed", "token_expired"];
+/** The reasons of rejected joins after which the client's next attempt may succeed. */
+const TEMPORARY_REASONS = ["not ready", "unavailable", "join timeout", "closed", "token_expired", "revoked"];
 
 /** @type {WeakMap<Socket, Map<string, Subscription>>} by topic; a page may call `resumableFetch` in each render */
 const subscriptions = new WeakMap();

@@ -299,3 +299,35 @@ test("a stopped stream does not return with its page", async (t) => {
   await pass(5000);
   assert.equal(run.urls.length, 1);
 });
+
+test("a revoked topic is requested again with a fresh token, and the other topics go on meanwhile", async () => {
+  const run = new Run();
+  run.token = async (skipCache) => (skipCache ? "fresh" : "cached");
+  await run.start();
+  run.send(block("b", "phx_close", { reason: "revoked" }));
+  await pass(0);
+  await pass(999);
+  run.send(block("a", "said", { text: "meanwhile" }));
+  await pass(0);
+  assert.deepEqual([run.tokens, run.texts.at(-1)], [["cached"], "meanwhile"]);
+  await pass(1001);
+  run.send(block("b", "phx_reply", { status: "error", response: { right: "join" } }));
+  await pass(0);
+  await pass(10_000);
+  assert.deepEqual([run.tokens, run.errors], [["cached", "fresh"], []]);
+  run.stop();
+});
+
+test("a topic whose new tokens are revoked too costs a limited number of streams, and a kick none", async () => {
+  for (const [reason, streams] of /** @type {[string, number][]} */ ([["revoked", 5], ["kicked", 1]])) {
+    const run = await new Run().start();
+    run.send(block("b", "phx_close", { reason }));
+    for (let round = 0; round < 10; round++) {
+      await pass(0);
+      await pass(2000);
+      run.send(block("b", "phx_reply", { status: "error", response: { right: "join", stale: "socket" } }));
+    }
+    assert.equal(run.urls.length, streams);
+    run.stop();
+  }
+});

@@ -173,7 +173,7 @@ test("a push that gets no reply does not delay a latecomer, if the server has ha
   const socket = connected();
   joined(socket).push("typing");
   const { channel } = mount(socket);
-  assert.deepEqual(latest().sent.at(-1)[4], { topic: "room:1" });
+  assert.deepEqual(latest().sent.at(-1)[4], { topic: "room:1", joins: true });
   latest().reply("ok", { idle: true });
   latest().reply();
   assert.deepEqual([latest().events.slice(1), channel.state], [["typing", "heartbeat", "phx_join"], "joined"]);
@@ -427,6 +427,15 @@ async function acceptAll() {
   }
 }
 
+/** Accepts the latest heartbeat or join every 50 milliseconds. @param {number} ms */
+async function acceptFor(ms) {
+  for (; ms > 0; ms -= 50) {
+    latest().reply();
+    mock.timers.tick(50);
+    await settled();
+  }
+}
+
 test("a channel that is opened in an ok callback shares that reply and the messages after it", () => {
   const socket = connected();
   /** @type {ReturnType<typeof mount>[]} */
@@ -447,6 +456,35 @@ test("callbacks that open a channel at each join cause no loop, and are still to
   }
   assert.deepEqual(oks.map((ok) => ok.mock.callCount()), [4, 2]);
   assert.ok(socket.channels.every((channel) => channel.isJoined()));
+});
+
+test("an async callback that opens a channel after an await causes no endless loop", async () => {
+  const socket = connected({ heartbeatIntervalMs: 1e9 });
+  socket.channel("room:1").join().receive("ok", async () => {
+    await new Promise((resolve) => setTimeout(resolve, 300));
+    mount(socket);
+  });
+  await acceptFor(60_000);
+  assert.equal(joins().length, 6);
+  assert.ok(socket.channels.every((channel) => channel.isJoined()));
+});
+
+test("an async callback that opens nothing runs for the last join, although rows mount while it waits", async () => {
+  const socket = connected({ heartbeatIntervalMs: 1e9 });
+  const channel = socket.channel("room:1");
+  let toldOf;
+  channel.join().receive("ok", async () => {
+    toldOf = channel.joinRef();
+    await new Promise((resolve) => setTimeout(resolve, 700));
+  });
+  for (let rows = 1; rows < 12; rows++) {
+    for (let row = 0; row < rows; row++) {
+      await acceptFor(100);
+      mount(socket);
+    }
+    await acceptFor(3000);
+    assert.equal(toldOf, channel.joinRef());
+  }
 });
 
 test("a callback that opens one such channel is told of the join that follows", async () => {

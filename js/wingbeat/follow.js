@@ -19,6 +19,12 @@ const MAX_SILENCE_MS = 35_000;
 /** The longest delay that a server can ask for, in milliseconds. A wrong value must not stop retries for days. */
 const MAX_RETRY_MS = 3_600_000;
 
+/** A token has its time of issue in whole seconds, so one from the second of a revocation would count as revoked. */
+const REVOKED_FOR_MS = 1000;
+
+/** How many streams follow a revocation, as long as the server finds that their new tokens are revoked too. */
+const MAX_RETURNS = 4;
+
 /**
  * Subscribes to topics with server-sent events, and keeps reconnecting until you call the returned function.
  *
@@ -33,7 +39,8 @@ const MAX_RETRY_MS = 3_600_000;
  *
  * If the server kicks the client from one of several topics, or rejects one of them after a reconnect, the stream stays
  * open. `follow` doesn't resubscribe to that topic until the next time it opens a stream. If the client was kicked or
- * lacked a permission, `follow` fetches a fresh token for that stream.
+ * lacked a permission, `follow` fetches a fresh token for that stream. After a `phx_close` with the reason `revoked`, it
+ * opens such a stream within 2 seconds, because the new token may still allow the topic.
  *
  * `follow` closes its connection when the user leaves the page, and resumes from the last event if they return with the
  * Back button.
@@ -66,6 +73,9 @@ class Follower {
   begun = new Set();
   retryMs = 0;
   _state = new TokenState();
+  /** Times the replacement of an open stream that has lost a topic to a revocation. */
+  returnDeadline = new Deadline();
+  returnsLeft = 0;
   /** @type {"request" | "delay" | undefined} what the user has interrupted by leaving the page, until the page is back */
   suspended;
 
@@ -141,6 +151,9 @@ class Follower {
     if (event === "phx_close" && payload?.reason) this._state.expire();
     // The stream goes on without a refused topic, so no status shows that the cached token lacks a permission.
     if (event === "phx_reply" && payload?.response?.right) this._state.expire();
+    const isRevoked = event === "phx_close" && payload?.reason === "revoked";
+    if (isRevoked) this.returnsLeft = MAX_RETURNS;
+    if (isRevoked || (event === "phx_reply" && payload?.response?.stale)) this.returnLater();
     if (event === "phx_history") {
       // The first event's id already has all positions, so after an early cut the server no longer reports `new`.
       const isNew = !this.begun.has(topic) && !/[?&]last_event_id=[^&]/.test(this.url);
@@ -150,6 +163,19 @@ class Follower {
     callSafely(this.onEvent, message);
   }
 
+  /** The stream stays open during the wait, so that its other topics miss nothing meanwhile. */
+  returnLater() {
+    if (this.returnsLeft === 0) return;
+    const delay = REVOKED_FOR_MS * (1 + Math.random());
+    // The server ends a stream that has no other topic.
+    this.retryMs = Math.max(this.retryMs, delay);
+    this.returnDeadline.start(delay, () => {
+      this.returnsLeft -= 1;
+      this.hangUp();
+      this.open();
+    }, () => false);
+  }
+
   expectInput() {
     const expire = () => this.fail(new Error(`expected input within ${MAX_SILENCE_MS} ms, got none`));
     this.deadline.start(MAX_SILENCE_MS, expire);
@@ -157,7 +183,7 @@ class Follower {
 
   /** @param {Error} error */
   fail(error) {
-    this.request.abort();
+    this.hangUp();
     this.openLater();
     callSafely(this.onError, error);
   }
@@ -169,6 +195,7 @@ class Follower {
   hangUp() {
     this.request.abort();
     this.deadline.cancel();
+    this.returnDeadline.cancel();
   }
 
   /** A page in the back/forward cache would keep its request, and so one of the browser's six connections to the host. */

@@ -71,6 +71,10 @@ export class Cursor {
     return Boolean(this.position()) || this._last() > 0;
   }
 
+  isReplaying() {
+    return this._replay !== undefined;
+  }
+
   /** Whether the channel lacks only a part of the running replay. */
   isFiltering() {
     const replay = this._replay;

@@ -1,23 +1,29 @@
 // One join of a topic, as the server sees it: closed → joining → joined. After an error or a lost connection it is
 // errored, and then joins again by itself. It ends when its last channel leaves.
 
+import { Deadline } from "../deadline.js";
 import { sendable } from "../json.js";
 import { Push } from "../push.js";
 import { Timer } from "../timer.js";
 import { JoinToken } from "../token/join_token.js";
 import { refusalKind } from "../token/refusal.js";
+import { Attachment } from "./attachment.js";
 import { KeptList } from "./kept_list.js";
 import { Members } from "./members.js";
 import { Outbox } from "./outbox.js";
 import { OwnPresence } from "./own_presence.js";
 import { Questions } from "./questions.js";
 import { Repetition } from "./repetition.js";
+import { isDenial, Revocation } from "./revocation.js";
 
 /** @import { History, State } from "../channel.js" */
 /** @import { Answer } from "../push.js" */
 /** @import { Message } from "../serializer.js" */
 /** @import { JoinContext, Joins } from "./joins.js" */
 /** @import { Member } from "./member.js" */
+
+/** A presence list normally follows its join within this time. */
+const LIST_WITHIN_MS = 1000;
 
 /** @internal */
 export class Join {
@@ -43,6 +49,9 @@ export class Join {
   _hasFailed = false;
   /** Whether the running attempt has waited in the socket's queue. */
   _hasQueued = false;
+  /** @type {Revocation | undefined} set from a revocation until the next accepted join */
+  _revocation;
+  _listDeadline = new Deadline();
 
   /** @param {string} topic @param {Joins} joins @param {JoinContext} context */
   constructor(topic, joins, context) {
@@ -57,6 +66,8 @@ export class Join {
     this.presence = new OwnPresence(this);
     /** @type {JoinToken} */
     this.token = new JoinToken(this, context);
+    /** @type {Attachment} */
+    this.attachment = new Attachment(this);
     /** @type {Repetition} */
     this._repetition = new Repetition(this, this.outbox, this.questions, context);
     const retry = () => {
@@ -77,6 +88,11 @@ export class Join {
 
   canPush() {
     return this.state === "joined" && this._isConnected();
+  }
+
+  /** Whether the topic is joined, and no repeated join is on its way. */
+  isSettled() {
+    return this.canPush() && !this._repetition.isJoining();
   }
 
   /** Whether the application has called `disconnect`. */
@@ -113,9 +129,10 @@ export class Join {
 
   // Joining.
 
-  /** Starts an attempt to join. */
+  /** Starts an attempt to join. @returns {void} */
   rejoin() {
     if (this.state === "leaving" || !this.members.size) return;
+    if (this._revocation && this._revocation.waitLeft() > 0) return this._retryLater();
     this._rejoinTimer.cancel();
     this._interrupt("joining");
     for (const member of this.members.all) member.joinPush.reset();
@@ -158,7 +175,13 @@ export class Join {
       this._request?.cancel();
       this.outbox.flush();
     };
-    this.token.fetch(isCurrent, handlePayload, (error) => this.failParams(error));
+    const fetchPayload = () => this.token.fetch(isCurrent, handlePayload, (error) => this.failParams(error));
+    if (!this._revocation) return fetchPayload();
+    this._revocation.renewSocket(() => {
+      if (!isCurrent()) return;
+      this.token.handleRevocation();
+      fetchPayload();
+    });
   }
 
   /**
@@ -180,7 +203,7 @@ export class Join {
     if (isFirstToken) this.members.clearSpeakers();
     if (token) this.payload = other.payload;
     // A join that is on its way without a token may get fewer permissions than the token grants.
-    const isJoining = this.state === "joining" || this._repetition.isJoining() || this.members.canShareReply();
+    const isJoining = this.state === "joining" || this._repetition.isJoining() || this.members.announcer.canShareReply();
     const canShareRequest = isJoining && (!token || Boolean(this._request?.payload.token));
     other.outbox.moveTo(this.outbox);
     other.presence.moveTo(this.presence);
@@ -188,10 +211,12 @@ export class Join {
     for (const member of members) other.remove(member);
     for (const member of members) {
       member.moveTo(this);
+      member.hasOwnToken = Boolean(token) && token !== this._request?.payload.token;
       this.members.add(member, Boolean(token));
       if (canShareRequest) member.handleRequest(this._history, this.canPush());
     }
     if (this.state === "errored" && !this._rejoinTimer.isWaiting()) this.rejoin();
+    if (this._context.hasPlainJoins) this.attachment.schedule();
     this.handleProgress();
     if (this.canPush() && !this.holdsPushes()) this.outbox.flush();
   }
@@ -203,7 +228,8 @@ export class Join {
 
   /** @param {unknown} error thrown by the params */
   failParams(error) {
-    this._request?.fail("params_error", { error });
+    if (isDenial(error)) this._closeRevoked();
+    if (this.state !== "closed") this._request?.fail("params_error", { error });
   }
 
   // Pushes of the client itself.
@@ -275,6 +301,7 @@ export class Join {
     this.state = "closed";
     this._repetition.reset();
     this._rejoinTimer.reset();
+    this._listDeadline.cancel();
     this._request?.cancel();
     this.token.handleEnd();
     this.presence.clear();
@@ -291,7 +318,7 @@ export class Join {
     else this.rejoin();
   }
 
-  /** @param {{source: string, reason: string}} reason why the connection was lost, or why a push was rejected */
+  /** @param {{source?: string, reason: string}} reason why the connection or the join was lost */
   handleDown(reason) {
     if (!this._isConnected()) {
       this._rejoinTimer.cancel();
@@ -329,7 +356,7 @@ export class Join {
       this.handleDown({ source: "client", reason: "buffer_full" });
       this.handleOpen();
     }
-    if (this.canPush()) this._repetition.advance();
+    if (this.canPush() && !this.attachment.isScheduled) this._repetition.advance();
     this.presence.sync();
     this._context.handleProgress();
   }
@@ -339,6 +366,7 @@ export class Join {
     const { join_ref, ref, event, payload } = message;
     // The first message of a repeated join is its reply.
     if (this._previous && join_ref && join_ref === this._request?.ref) this._previous.ref = join_ref;
+    if (this.state === "joined" && (!join_ref || join_ref === this.ref)) this.attachment.handleMessage(message);
     switch (event) {
       case "phx_handover":
         if (this._previous && join_ref === this._previous.ref) this._previous.isHandedOver = true;
@@ -353,6 +381,7 @@ export class Join {
         if (join_ref === this.ref) this.presence.handleCrash();
         break;
       case "phx_close":
+        if (payload?.reason === "revoked" && this._isEndedBy(join_ref)) return this._handleRevocation();
         // The server may confirm a leave before a repeated join. A kick has a reason, and ends the channels.
         if (this._previous && join_ref !== this._request?.ref && !payload?.reason) return;
         break;
@@ -379,7 +408,32 @@ export class Join {
       }
       this._interrupt("joining");
     }
-    this.token.handleJoinReply(reply ?? {}, push.payload.token);
+    const verdict = reply?.status === "error" && this._revocation?.handleRejection(reply.response, push.payload.token);
+    if (verdict === "needs newer token") return this.handleError();
+    if (verdict === "final") this._closeRevoked();
+    if (this.state !== "closed") this.token.handleJoinReply(reply ?? {}, push.payload.token);
+  }
+
+  // Revocations.
+
+  /** Whether a close with this `join_ref` ends a join that the page still wants. @param {string | null} joinRef */
+  _isEndedBy(joinRef) {
+    return this.ref !== null && (!joinRef || joinRef === this.ref) && this.state !== "leaving";
+  }
+
+  _handleRevocation() {
+    this._revocation = new Revocation(this.members.all, this.payload?.token, this._context.token);
+    this.handleDown({ reason: "revoked" });
+    if (this.state === "errored") this._retryLater();
+  }
+
+  /** Closes the channels that a revocation has ended, because the user has lost the topic for good. */
+  _closeRevoked() {
+    const members = this._revocation?.members ?? [];
+    this._revocation = undefined;
+    for (const { stage, channel } of members) {
+      if (stage !== "closed") channel.trigger("phx_close", { reason: "revoked" });
+    }
   }
 
   // The steps of an attempt to join.
@@ -430,6 +484,9 @@ export class Join {
     const announce = this.members.admit(response, this._previous?.isHandedOver ?? false);
     this.state = "joined";
     this._hasFailed = false;
+    this._revocation = undefined;
+    this.attachment.handleJoined(this._history, response);
+    if (this.presenceList.isOutdated(this.ref)) this._listDeadline.start(LIST_WITHIN_MS, () => this._checkList());
     this._leaveQueue();
     this._previous = undefined;
     this._repetition.reset();
@@ -439,6 +496,18 @@ export class Join {
     this.presence.handleAccepted();
     for (const push of unanswered) push.giveUp();
     announce();
+  }
+
+  /** Empties the presence list if the join has brought none, because the user has lost the permission to see it. */
+  _checkList() {
+    const { ref, topic } = this;
+    const lacksList = () => this.canPush() && ref === this.ref && this.presenceList.isOutdated(ref);
+    if (!lacksList()) return;
+    // On a slow link, the list may still be on its way. Other servers may send it at any time.
+    this._context.heartbeat.ask({ joins: true }, (response) => {
+      if (response?.joins !== "plain" || !lacksList()) return;
+      this.handleMessage({ join_ref: ref, ref: null, topic, event: "presence_state", payload: {} });
+    });
   }
 
   /** @param {Answer} answer */
@@ -492,7 +561,8 @@ export class Join {
   _retryLater(retryAfterMs) {
     if (this.state === "leaving") return this.finishLeave();
     this._interrupt("errored");
-    if (this._isConnected()) this._rejoinTimer.scheduleTimeout(retryAfterMs);
+    const waitMs = Math.max(Number(retryAfterMs) || 0, this._revocation?.waitLeft() ?? 0);
+    if (this._isConnected()) this._rejoinTimer.scheduleTimeout(waitMs);
   }
 
   /** @param {string} event @param {unknown} payload */

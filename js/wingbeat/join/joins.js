@@ -18,6 +18,8 @@ import { Pace } from "./repetition.js";
 export class JoinContext {
   pace = new Pace();
   queue = new JoinQueue();
+  /** Whether the server of the present connection has said that its joins are plain; see `attachment.js`. */
+  hasPlainJoins = false;
 
   /**
    * @param {Socket} socket
@@ -80,7 +82,7 @@ export class Joins {
   claimTopic(join) {
     const holder = this._holderOf(join.topic);
     if (!holder) return this._giveTopic(join);
-    for (const member of join.members.all) holder.members.handleOpened(member);
+    for (const member of join.members.all) holder.members.announcer.handleOpened(member);
 
     const generation = ++join.generation;
     const isCurrent = () => generation === join.generation && (join.state === "joining" || join.state === "leaving");
@@ -123,6 +125,7 @@ export class Joins {
   // Events of the socket.
 
   handleOpen() {
+    this._context.hasPlainJoins = false;
     this._context.queue.handleOpen();
     for (const join of this.all()) join.handleOpen();
   }
@@ -138,6 +141,7 @@ export class Joins {
   handlePosition(at) {
     for (const join of this._all.values()) {
       if (join.state !== "joined") continue;
+      join.attachment.cursor.handleHeartbeat(at);
       for (const { cursor, stage } of join.members.all) {
         // A latecomer's saved position must stay, because it hasn't got the messages since then.
         if (stage === "joined") cursor.handleHeartbeat(at);

@@ -35,6 +35,11 @@ export class KeptList {
     }
   }
 
+  /** Whether the channels still show the users of an earlier join than this one. @param {string | null} joinRef */
+  isOutdated(joinRef) {
+    return joinRef !== this._joinRef && Object.keys(this._state ?? {}).length > 0;
+  }
+
   /** A copy of what this join has brought so far. @param {string | null} joinRef */
   copy(joinRef) {
     if (joinRef !== this._joinRef) return undefined;

@@ -30,6 +30,16 @@ class JoinPush extends Push {
     this._member = member;
   }
 
+  /** @param {any} status @param {(response: any) => any} callback */
+  receive(status, callback) {
+    // Only the promise of an `async` function is certain to belong to this call alone.
+    if (Object(callback)[Symbol.toStringTag] !== "AsyncFunction") return super.receive(status, callback);
+    return super.receive(status, (response) => {
+      const { announcer } = this._member.join.members;
+      announcer.handleAsyncCallback(callback(response));
+    });
+  }
+
   /** @param {number} timeout */
   resend(timeout) {
     this.channel.timeout = timeout;
@@ -58,10 +68,12 @@ export class Member {
   _stage = "unused";
   _hasJoined = false;
   _hasWarned = false;
-  /** Whether a callback of this channel has answered a join by opening another channel for the topic. */
-  hasOpenedChannel = false;
-  /** How many joins in a row have led to this channel, each through a channel that a callback for the previous one has opened. */
+  /** @type {"certainly" | "perhaps" | undefined} whether a callback has answered a join by opening another channel for the topic */
+  opensChannels;
+  /** How many joins in a row have led to this channel; see `announcer.js`. */
   depth = 0;
+  /** Whether the channel has come with a token that the server hasn't seen in the join. */
+  hasOwnToken = false;
   /** @type {Message | undefined} a replayed binary message, whose position comes in the next event */
   _binary;
 
@@ -120,6 +132,12 @@ export class Member {
       return;
     }
     if (this._stage !== "joined") this._stage = isRepeated ? "next" : "joining";
+    this.cursor.handleRequest(request);
+  }
+
+  /** Called when the channel takes part in a join that is already accepted. @param {History | undefined} request of that join */
+  handleAttachment(request) {
+    this._stage = "next";
     this.cursor.handleRequest(request);
   }
 

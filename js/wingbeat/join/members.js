@@ -3,18 +3,12 @@
 import { throwLater } from "../callbacks.js";
 import { copyOf } from "../json.js";
 import { Roster } from "../roster.js";
+import { Announcer } from "./announcer.js";
 import { widestRequest } from "./cursor.js";
 
 /** @import { History } from "../channel.js" */
 /** @import { Message } from "../serializer.js" */
-/** @import { JoinKind } from "./cursor.js" */
 /** @import { Member } from "./member.js" */
-
-/**
- * A callback that opens a channel at each join may cause another join, and so a loop. From this many such joins in a row,
- * the channels that have opened others aren't told.
- */
-const MAX_DEPTH = 2;
 
 /** @internal */
 export class Members {
@@ -26,8 +20,7 @@ export class Members {
   _speakers = new Roster();
   /** @type {Map<symbol, Member>} the members that may need another join, so that a leave need not ask all of them */
   _candidates = new Map();
-  /** @type {{member: Member, depth: number, canShare: boolean} | undefined} the channel whose callbacks for a join are running */
-  _announcing;
+  announcer = new Announcer();
 
   get all() {
     return this._members.all;
@@ -76,6 +69,11 @@ export class Members {
     this._candidates.set(member.id, member);
   }
 
+  /** The members that may need another join. */
+  latecomers() {
+    return [...this._candidates.values()];
+  }
+
   hasLatecomers() {
     for (const [id, member] of this._candidates) {
       if (member.needsJoin()) return true;
@@ -113,43 +111,26 @@ export class Members {
     if (depth === Infinity) depth = 0;
     const admitted = this._admitEach(this.all, isHandover);
     return () => {
-      this._announce(admitted, response, depth, true);
+      this.announcer.announce(admitted, response, depth, true);
       const opened = this.all.filter(({ stage }) => stage === "next");
-      this._announce(this._admitEach(opened, false), response, depth, false);
+      this.announcer.announce(this._admitEach(opened, false), response, depth, false);
     };
   }
 
-  /** Whether a channel that comes now can have the latest reply, because nothing else of that join has arrived yet. */
-  canShareReply() {
-    return this._announcing?.canShare ?? false;
-  }
-
-  /** Called when the application joins the topic with another channel. @param {Member} member */
-  handleOpened(member) {
-    if (!this._announcing) return;
-    this._announcing.member.hasOpenedChannel = true;
-    member.depth = this._announcing.depth + 1;
+  /**
+   * Marks a latecomer as joined without another join, and tells the application.
+   * @param {Member} member
+   * @param {History | undefined} request the `phx_history` of the present join
+   * @param {any} response of its reply
+   */
+  attach(member, request, response) {
+    member.handleAttachment(request);
+    this.announcer.announce(this._admitEach([member], false), response, member.depth, false);
   }
 
   /** @param {Member[]} members @param {boolean} isHandover */
   _admitEach(members, isHandover) {
     return members.map((member) => ({ member, kind: member.admit(isHandover) }));
-  }
-
-  /**
-   * @param {{member: Member, kind: JoinKind | undefined}[]} admitted
-   * @param {any} response
-   * @param {number} depth
-   * @param {boolean} canShare
-   */
-  _announce(admitted, response, depth, canShare) {
-    for (const { member, kind } of admitted) {
-      if (!kind || (depth >= MAX_DEPTH && member.hasOpenedChannel)) continue;
-      this._announcing = { member, depth, canShare };
-      // A callback may change the response, and a channel that it opens needs the original.
-      member.announce(kind, copyOf(response));
-    }
-    this._announcing = undefined;
   }
 
   /** Passes a message to each channel. An error in one does not affect the others. @param {Message} message */

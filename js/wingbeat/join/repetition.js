@@ -3,7 +3,7 @@
 // A second join ends the server's first channel, with its open questions and the pushes that it has not handled. So the
 // client first waits for these, and holds new pushes back. It then sends a heartbeat. The reply brings the positions in
 // the history up to date, and says whether the server has handled the pushes that got no reply. All latecomers until then
-// share one join.
+// share one join. The reply may also say that the server's joins are plain, so that some latecomers need none.
 
 import { Deadline } from "../deadline.js";
 
@@ -57,7 +57,7 @@ export class Repetition {
   _pings = 0;
 
   /**
-   * @param {Pick<Join, "topic" | "size" | "hasLatecomers" | "repeat" | "handleProgress">} join
+   * @param {Pick<Join, "topic" | "size" | "hasLatecomers" | "attachment" | "repeat" | "handleProgress">} join
    * @param {Outbox} outbox
    * @param {Questions} questions
    * @param {JoinContext} context
@@ -148,7 +148,11 @@ export class Repetition {
       const unanswered = this._outbox.unanswered();
       const areHandled = unanswered.length === 0 || response?.idle === true;
       const isDrained = (areHandled || this._limit.isOver) && !unanswered.some((push) => push.isAwaited());
-      if (isDrained && this._join.hasLatecomers() && !this._questions.hasOpen()) {
+      if (response?.joins === "plain") {
+        this._context.hasPlainJoins = true;
+        this._join.attachment.schedule();
+      }
+      if (isDrained && !this._join.attachment.isScheduled && this._join.hasLatecomers() && !this._questions.hasOpen()) {
         this.reset();
         this._stage = "joining";
         return this._join.repeat(areHandled);
@@ -157,7 +161,8 @@ export class Repetition {
       this._isUnconfirmed = true;
       this._join.handleProgress();
     };
-    this._context.heartbeat.ask(hasUnanswered ? { topic: this._join.topic } : {}, handleReply);
+    const { heartbeat, hasPlainJoins } = this._context;
+    heartbeat.ask({ ...(hasUnanswered && { topic: this._join.topic }), ...(!hasPlainJoins && { joins: true }) }, handleReply);
   }
 
   /** Sends the pushes that were held back. */

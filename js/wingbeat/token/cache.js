@@ -59,7 +59,9 @@ export function cachedToken(request, { user, onLogout }) {
       throw logout;
     }
     if (!isId(id) || !token || typeof token !== "string") {
-      throw new Error(`expected JSON with token and id, or the status 401, got another response with the status ${status}`);
+      const message = `expected JSON with token and id, or the status 401, got another response with the status ${status}`;
+      // A `status` on the error itself would make a `SendQueue` take it for the rejection of its message.
+      throw new Error(message, { cause: { status } });
     }
     cached = { token, number };
     return token;

@@ -80,6 +80,11 @@ export class JoinToken {
     this._state.expire();
   }
 
+  /** Called before each attempt to join after a revocation. */
+  handleRevocation() {
+    this._state.outdate();
+  }
+
   handleConnectionLoss() {
     this._state.handleInterruption();
   }

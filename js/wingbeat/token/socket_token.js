@@ -42,8 +42,13 @@ import { TokenState, URGENT_MS } from "./token_state.js";
  * @property {(isRenewed: boolean, endsPauses: boolean) => void} resumeJoins tells the joins that a renewal has ended
  */
 
+/** After a renewal has failed, the topics that were revoked before it start no other one for this time. */
+const SHARED_FAILURE_MS = 5000;
+
 /** @internal */
 export class SocketToken {
+  /** @type {unknown} the token that the application has returned last */
+  latest;
   _state = new TokenState();
   _demands = new Demands();
   /** The latest connection's token: its number in `demands.js`, and whether there is none, as for a guest. */
@@ -54,6 +59,8 @@ export class SocketToken {
   _sent;
   _deadline = new Deadline();
   _acceptedRound = 0;
+  /** When the latest round began, by `Date.now`. */
+  _roundAt = 0;
   _renewsChannels = false;
   _user = 0;
 
@@ -148,6 +155,7 @@ export class SocketToken {
     const isCurrent = this._actions.watchConnection();
     if (this._demands.isCacheOutdated()) this._state.outdate();
     const skipCache = this._state.takeSkipCache();
+    if (skipCache) this._roundAt = Date.now();
     const { round } = this._state;
     const demand = skipCache ? this._demands.latest : this._demands.cached;
     const fail = (/** @type {unknown} */ cause) => {
@@ -157,6 +165,7 @@ export class SocketToken {
       const withToken = (/** @type {string | null | undefined} */ token) => {
         this._demands.cached = demand;
         if (!isCurrent()) return;
+        this.latest = token ?? params?.token;
         if (round === this._state.round) this._state.handleFetched();
         then({ params: sendable(params), authToken: token ?? undefined, call: { round, skipCache, demand } });
       };
@@ -219,6 +228,20 @@ export class SocketToken {
   handleRevocation() {
     this._state.expire();
     this.renew();
+  }
+
+  /**
+   * Makes sure that the connection has a token from `time` or later. Topics that are revoked together share a renewal.
+   * @param {number} time by `Date.now`
+   * @param {(isFresh: boolean) => void} then gets false if the renewal has failed
+   */
+  renewSince(time, then) {
+    const isRecent = this._roundAt >= time;
+    if (!this.canRenew() || (isRecent && this._acceptedRound === this.round)) return then(true);
+    if (isRecent && this.isRenewing()) return this.renew(then);
+    if (isRecent && Math.abs(Date.now() - this._roundAt) < SHARED_FAILURE_MS) return then(false);
+    this._state.outdate();
+    this.renew(then);
   }
 
   /**

@@ -908,6 +908,9 @@ var Cursor = class {
 	wantsBacklog() {
 		return Boolean(this.position()) || this._last() > 0;
 	}
+	isReplaying() {
+		return this._replay !== void 0;
+	}
 	isFiltering() {
 		const replay = this._replay;
 		return this.isBehind() || replay !== void 0 && (replay.keeps < replay.left || replay.after !== void 0);
@@ -1058,6 +1061,13 @@ var JoinPush = class extends Push {
 		super(member.channel, "phx_join", {}, member.channel.timeout);
 		this._member = member;
 	}
+	receive(status, callback) {
+		if (Object(callback)[Symbol.toStringTag] !== "AsyncFunction") return super.receive(status, callback);
+		return super.receive(status, (response) => {
+			const { announcer } = this._member.join.members;
+			announcer.handleAsyncCallback(callback(response));
+		});
+	}
 	resend(timeout) {
 		this.channel.timeout = timeout;
 		this.send();
@@ -1076,8 +1086,9 @@ var Member = class {
 	_stage = "unused";
 	_hasJoined = false;
 	_hasWarned = false;
-	hasOpenedChannel = false;
+	opensChannels;
 	depth = 0;
+	hasOwnToken = false;
 	_binary;
 	constructor(channel, join) {
 		this.channel = channel;
@@ -1114,6 +1125,10 @@ var Member = class {
 			return;
 		}
 		if (this._stage !== "joined") this._stage = isRepeated ? "next" : "joining";
+		this.cursor.handleRequest(request);
+	}
+	handleAttachment(request) {
+		this._stage = "next";
 		this.cursor.handleRequest(request);
 	}
 	admit(isHandover) {
@@ -2278,6 +2293,9 @@ var JoinToken = class {
 	handleDemand() {
 		this._state.expire();
 	}
+	handleRevocation() {
+		this._state.outdate();
+	}
 	handleConnectionLoss() {
 		this._state.handleInterruption();
 	}
@@ -2371,6 +2389,74 @@ var JoinToken = class {
 		}
 	}
 };
+// js/wingbeat/join/attachment.js
+const MAX_MICROTASKS = 100;
+var Attachment = class {
+	cursor = new Cursor();
+	isScheduled = false;
+	_microtasks = 0;
+	_accepted;
+	constructor(join) {
+		this._join = join;
+	}
+	schedule() {
+		if (this.isScheduled) return;
+		this.isScheduled = true;
+		this._microtasks = (this._microtasks + 1) % MAX_MICROTASKS;
+		if (this._microtasks === 0) setTimeout(() => this._attachAll());
+		else Promise.resolve().then(() => this._attachAll());
+	}
+	handleJoined(request, response) {
+		this._accepted = {
+			request,
+			response
+		};
+		this.cursor = new Cursor();
+	}
+	handleMessage({ ref, event, payload }) {
+		if (event !== "phx_history") {
+			if (ref && !event.startsWith("phx_")) this.cursor.advance(ref, true);
+		} else if (payload?.state && this._accepted) {
+			this._accepted.answer = {
+				...this._accepted.answer,
+				...payload
+			};
+			this.cursor.handleState(payload);
+		} else if (payload?.at) this.cursor.advance(payload.at, true);
+	}
+	_attachAll() {
+		this.isScheduled = false;
+		const join = this._join;
+		for (const member of join.members.latecomers()) if (join.isSettled() && this._canAttach(member)) this._attach(member);
+		join.handleProgress();
+	}
+	_canAttach({ stage, cursor, hasOwnToken }) {
+		if (stage !== "late" || hasOwnToken || cursor.wantsBacklog() || this.cursor.isReplaying()) return false;
+		return Boolean(this._accepted?.answer) || cursor.isServedBy(this._accepted?.request);
+	}
+	_attach(member) {
+		const { topic, ref, members, presenceList } = this._join;
+		const { request, response, answer } = this._accepted ?? {};
+		const tell = (event, payload) => members.deliver({
+			join_ref: ref,
+			ref: null,
+			topic,
+			event,
+			payload
+		}, [member]);
+		members.attach(member, request, response);
+		if (answer) tell("phx_history", {
+			...answer,
+			state: "new",
+			missed: 0,
+			at: this.cursor.position() ?? answer.at
+		});
+		if (!member.channel.reads("presence_state")) return;
+		const { state, early = [] } = presenceList.copy(ref) ?? {};
+		if (state) tell("presence_state", { ...state });
+		for (const diff of early) tell("presence_diff", diff);
+	}
+};
 // js/wingbeat/join/kept_list.js
 var KeptList = class {
 	_joinRef = null;
@@ -2391,6 +2477,9 @@ var KeptList = class {
 		} catch {
 			this._state = void 0;
 		}
+	}
+	isOutdated(joinRef) {
+		return joinRef !== this._joinRef && Object.keys(this._state ?? {}).length > 0;
 	}
 	copy(joinRef) {
 		if (joinRef !== this._joinRef) return void 0;
@@ -2422,14 +2511,82 @@ var Roster = class {
 		if (this._byId.delete(id)) this._all = void 0;
 	}
 };
-// js/wingbeat/join/members.js
+// js/wingbeat/join/announcer.js
 const MAX_DEPTH = 2;
+const MAX_ASYNC_DEPTH = 5;
+const PAUSE_MS = 1e3;
+const MAX_WAITING_MS$1 = 1e4;
+var Announcer = class {
+	_running;
+	_waiting = new Map();
+	_postponed = new Map();
+	_pause = new Deadline();
+	canShareReply() {
+		return this._running?.canShare ?? false;
+	}
+	announce(admitted, response, depth, canShare) {
+		for (const { member, kind } of admitted) {
+			if (!kind) continue;
+			const owed = kind === "handover" && this._postponed.get(member.id)?.kind || kind;
+			this._postponed.delete(member.id);
+			if (depth < MAX_DEPTH || !member.opensChannels) this._tell({
+				member,
+				depth,
+				canShare
+			}, owed, response);
+			else if (member.opensChannels === "perhaps" && depth < MAX_ASYNC_DEPTH) {
+				this._postponed.set(member.id, {
+					member,
+					kind: owed
+				});
+				this._pause.start(PAUSE_MS, () => this._tellPostponed(response, depth));
+			}
+		}
+	}
+	handleOpened(member) {
+		if (this._running) {
+			this._running.member.opensChannels = "certainly";
+			member.depth = this._running.depth + 1;
+			return;
+		}
+		for (const [call, since] of this._waiting) {
+			if (Date.now() - since > MAX_WAITING_MS$1) {
+				this._waiting.delete(call);
+				continue;
+			}
+			call.member.opensChannels ??= "perhaps";
+			member.depth = Math.max(member.depth, call.depth + 1);
+		}
+	}
+	handleAsyncCallback(result) {
+		if (!this._running) return;
+		const call = { ...this._running };
+		this._waiting.set(call, Date.now());
+		result.finally(() => this._waiting.delete(call));
+	}
+	_tellPostponed(response, depth) {
+		for (const [id, { member, kind }] of this._postponed) {
+			this._postponed.delete(id);
+			this._tell({
+				member,
+				depth,
+				canShare: false
+			}, kind, response);
+		}
+	}
+	_tell(call, kind, response) {
+		this._running = call;
+		call.member.announce(kind, copyOf(response));
+		this._running = void 0;
+	}
+};
+// js/wingbeat/join/members.js
 var Members = class {
 	_members = new Roster();
 	_speaker;
 	_speakers = new Roster();
 	_candidates = new Map();
-	_announcing;
+	announcer = new Announcer();
 	get all() {
 		return this._members.all;
 	}
@@ -2463,6 +2620,9 @@ var Members = class {
 	handleLag(member) {
 		this._candidates.set(member.id, member);
 	}
+	latecomers() {
+		return [...this._candidates.values()];
+	}
 	hasLatecomers() {
 		for (const [id, member] of this._candidates) {
 			if (member.needsJoin()) return true;
@@ -2487,36 +2647,20 @@ var Members = class {
 		if (depth === 1e400) depth = 0;
 		const admitted = this._admitEach(this.all, isHandover);
 		return () => {
-			this._announce(admitted, response, depth, true);
+			this.announcer.announce(admitted, response, depth, true);
 			const opened = this.all.filter(({ stage }) => stage === "next");
-			this._announce(this._admitEach(opened, false), response, depth, false);
+			this.announcer.announce(this._admitEach(opened, false), response, depth, false);
 		};
 	}
-	canShareReply() {
-		return this._announcing?.canShare ?? false;
-	}
-	handleOpened(member) {
-		if (!this._announcing) return;
-		this._announcing.member.hasOpenedChannel = true;
-		member.depth = this._announcing.depth + 1;
+	attach(member, request, response) {
+		member.handleAttachment(request);
+		this.announcer.announce(this._admitEach([member], false), response, member.depth, false);
 	}
 	_admitEach(members, isHandover) {
 		return members.map((member) => ({
 			member,
 			kind: member.admit(isHandover)
 		}));
-	}
-	_announce(admitted, response, depth, canShare) {
-		for (const { member, kind } of admitted) {
-			if (!kind || depth >= MAX_DEPTH && member.hasOpenedChannel) continue;
-			this._announcing = {
-				member,
-				depth,
-				canShare
-			};
-			member.announce(kind, copyOf(response));
-		}
-		this._announcing = void 0;
 	}
 	deliver(message, recipients = this.all) {
 		const isShared = recipients.length > 1;
@@ -2885,7 +3029,12 @@ var Repetition = class {
 			if (this._stage !== "pinging" || ping !== this._pings) return;
 			const unanswered = this._outbox.unanswered();
 			const areHandled = unanswered.length === 0 || response?.idle === true;
-			if ((areHandled || this._limit.isOver) && !unanswered.some((push) => push.isAwaited()) && this._join.hasLatecomers() && !this._questions.hasOpen()) {
+			const isDrained = (areHandled || this._limit.isOver) && !unanswered.some((push) => push.isAwaited());
+			if (response?.joins === "plain") {
+				this._context.hasPlainJoins = true;
+				this._join.attachment.schedule();
+			}
+			if (isDrained && !this._join.attachment.isScheduled && this._join.hasLatecomers() && !this._questions.hasOpen()) {
 				this.reset();
 				this._stage = "joining";
 				return this._join.repeat(areHandled);
@@ -2894,7 +3043,11 @@ var Repetition = class {
 			this._isUnconfirmed = true;
 			this._join.handleProgress();
 		};
-		this._context.heartbeat.ask(hasUnanswered ? { topic: this._join.topic } : {}, handleReply);
+		const { heartbeat, hasPlainJoins } = this._context;
+		heartbeat.ask({
+			...hasUnanswered && { topic: this._join.topic },
+			...!hasPlainJoins && { joins: true }
+		}, handleReply);
 	}
 	_release() {
 		const hasHeldPushes = this.holdsPushes();
@@ -2920,7 +3073,49 @@ var Limit = class {
 		this._deadline.cancel();
 	}
 };
+// js/wingbeat/join/revocation.js
+const WAIT_MS = 1e3;
+const MAX_STALE_TOKENS = 4;
+var Revocation = class {
+	_endsAt = Date.now() + WAIT_MS;
+	_staleTokens = 0;
+	_isSocketFresh = false;
+	constructor(members, token, socketToken) {
+		this.members = members;
+		this._socketToken = socketToken;
+		this._revokedTokens = this._identify(token);
+	}
+	waitLeft() {
+		this._endsAt = Math.min(this._endsAt, Date.now() + WAIT_MS);
+		return this._endsAt - Date.now();
+	}
+	renewSocket(then) {
+		this._socketToken.renewSince(this._endsAt, (isFresh) => {
+			this._isSocketFresh = isFresh;
+			then();
+		});
+	}
+	handleRejection(response, token) {
+		const kind = refusalKind(response);
+		if (kind === "other" || kind === "too many channels") return void 0;
+		if (!this._isSocketFresh) return "needs newer token";
+		const tokens = this._identify(token);
+		if (kind === "no right" || tokens === this._revokedTokens || this._staleTokens >= MAX_STALE_TOKENS) return "final";
+		this._staleTokens += 1;
+		this._revokedTokens = tokens;
+		this._endsAt = Date.now() + WAIT_MS;
+		return "needs newer token";
+	}
+	_identify(token) {
+		return `${this._socketToken.latest} ${token}`;
+	}
+};
+function isDenial(error) {
+	const status = statusOf(error) ?? statusOf(error?.cause) ?? 0;
+	return status >= 400 && !isTemporaryStatus(status);
+}
 // js/wingbeat/join/join.js
+const LIST_WITHIN_MS = 1e3;
 var Join = class {
 	id = Symbol();
 	state = "closed";
@@ -2934,6 +3129,8 @@ var Join = class {
 	_previous;
 	_hasFailed = false;
 	_hasQueued = false;
+	_revocation;
+	_listDeadline = new Deadline();
 	constructor(topic, joins, context) {
 		this.topic = topic;
 		this._joins = joins;
@@ -2942,6 +3139,7 @@ var Join = class {
 		this.questions = new Questions(this);
 		this.presence = new OwnPresence(this);
 		this.token = new JoinToken(this, context);
+		this.attachment = new Attachment(this);
 		this._repetition = new Repetition(this, this.outbox, this.questions, context);
 		const retry = () => {
 			if (this._isConnected()) this.rejoin();
@@ -2956,6 +3154,9 @@ var Join = class {
 	}
 	canPush() {
 		return this.state === "joined" && this._isConnected();
+	}
+	isSettled() {
+		return this.canPush() && !this._repetition.isJoining();
 	}
 	isSocketStopped() {
 		return this._context.intent() === "stopped";
@@ -2977,6 +3178,7 @@ var Join = class {
 	}
 	rejoin() {
 		if (this.state === "leaving" || !this.members.size) return;
+		if (this._revocation && this._revocation.waitLeft() > 0) return this._retryLater();
 		this._rejoinTimer.cancel();
 		this._interrupt("joining");
 		for (const member of this.members.all) member.joinPush.reset();
@@ -3010,7 +3212,13 @@ var Join = class {
 			this._request?.cancel();
 			this.outbox.flush();
 		};
-		this.token.fetch(isCurrent, handlePayload, (error) => this.failParams(error));
+		const fetchPayload = () => this.token.fetch(isCurrent, handlePayload, (error) => this.failParams(error));
+		if (!this._revocation) return fetchPayload();
+		this._revocation.renewSocket(() => {
+			if (!isCurrent()) return;
+			this.token.handleRevocation();
+			fetchPayload();
+		});
 	}
 	repeat(arePushesHandled) {
 		if (!arePushesHandled) this._sendLeave();
@@ -3025,17 +3233,19 @@ var Join = class {
 		const { token } = Object(other.payload);
 		if (Boolean(token) && !Object(this.payload).token) this.members.clearSpeakers();
 		if (token) this.payload = other.payload;
-		const canShareRequest = (this.state === "joining" || this._repetition.isJoining() || this.members.canShareReply()) && (!token || Boolean(this._request?.payload.token));
+		const canShareRequest = (this.state === "joining" || this._repetition.isJoining() || this.members.announcer.canShareReply()) && (!token || Boolean(this._request?.payload.token));
 		other.outbox.moveTo(this.outbox);
 		other.presence.moveTo(this.presence);
 		const members = other.members.all;
 		for (const member of members) other.remove(member);
 		for (const member of members) {
 			member.moveTo(this);
+			member.hasOwnToken = Boolean(token) && token !== this._request?.payload.token;
 			this.members.add(member, Boolean(token));
 			if (canShareRequest) member.handleRequest(this._history, this.canPush());
 		}
 		if (this.state === "errored" && !this._rejoinTimer.isWaiting()) this.rejoin();
+		if (this._context.hasPlainJoins) this.attachment.schedule();
 		this.handleProgress();
 		if (this.canPush() && !this.holdsPushes()) this.outbox.flush();
 	}
@@ -3043,7 +3253,8 @@ var Join = class {
 		this._request?.settle(status, response);
 	}
 	failParams(error) {
-		this._request?.fail("params_error", { error });
+		if (isDenial(error)) this._closeRevoked();
+		if (this.state !== "closed") this._request?.fail("params_error", { error });
 	}
 	sendOwn(event, payload, handleAnswer) {
 		this._createPush(event, payload).whenAnswered(handleAnswer).send();
@@ -3098,6 +3309,7 @@ var Join = class {
 		this.state = "closed";
 		this._repetition.reset();
 		this._rejoinTimer.reset();
+		this._listDeadline.cancel();
 		this._request?.cancel();
 		this.token.handleEnd();
 		this.presence.clear();
@@ -3139,13 +3351,14 @@ var Join = class {
 			});
 			this.handleOpen();
 		}
-		if (this.canPush()) this._repetition.advance();
+		if (this.canPush() && !this.attachment.isScheduled) this._repetition.advance();
 		this.presence.sync();
 		this._context.handleProgress();
 	}
 	handleMessage(message) {
 		const { join_ref, ref, event, payload } = message;
 		if (this._previous && join_ref && join_ref === this._request?.ref) this._previous.ref = join_ref;
+		if (this.state === "joined" && (!join_ref || join_ref === this.ref)) this.attachment.handleMessage(message);
 		switch (event) {
 			case "phx_handover":
 				if (this._previous && join_ref === this._previous.ref) this._previous.isHandedOver = true;
@@ -3159,6 +3372,7 @@ var Join = class {
 				if (join_ref === this.ref) this.presence.handleCrash();
 				break;
 			case "phx_close":
+				if (payload?.reason === "revoked" && this._isEndedBy(join_ref)) return this._handleRevocation();
 				if (this._previous && join_ref !== this._request?.ref && !payload?.reason) return;
 				break;
 			case "phx_reply": {
@@ -3186,7 +3400,23 @@ var Join = class {
 			}
 			this._interrupt("joining");
 		}
-		this.token.handleJoinReply(reply ?? {}, push.payload.token);
+		const verdict = reply?.status === "error" && this._revocation?.handleRejection(reply.response, push.payload.token);
+		if (verdict === "needs newer token") return this.handleError();
+		if (verdict === "final") this._closeRevoked();
+		if (this.state !== "closed") this.token.handleJoinReply(reply ?? {}, push.payload.token);
+	}
+	_isEndedBy(joinRef) {
+		return this.ref !== null && (!joinRef || joinRef === this.ref) && this.state !== "leaving";
+	}
+	_handleRevocation() {
+		this._revocation = new Revocation(this.members.all, this.payload?.token, this._context.token);
+		this.handleDown({ reason: "revoked" });
+		if (this.state === "errored") this._retryLater();
+	}
+	_closeRevoked() {
+		const members = this._revocation?.members ?? [];
+		this._revocation = void 0;
+		for (const { stage, channel } of members) if (stage !== "closed") channel.trigger("phx_close", { reason: "revoked" });
 	}
 	_isDue() {
 		return (this.state === "joining" || this.state === "leaving" && this.isWaiting()) && this._isConnected();
@@ -3229,6 +3459,9 @@ var Join = class {
 		const announce = this.members.admit(response, this._previous?.isHandedOver ?? false);
 		this.state = "joined";
 		this._hasFailed = false;
+		this._revocation = void 0;
+		this.attachment.handleJoined(this._history, response);
+		if (this.presenceList.isOutdated(this.ref)) this._listDeadline.start(LIST_WITHIN_MS, () => this._checkList());
 		this._leaveQueue();
 		this._previous = void 0;
 		this._repetition.reset();
@@ -3238,6 +3471,21 @@ var Join = class {
 		this.presence.handleAccepted();
 		for (const push of unanswered) push.giveUp();
 		announce();
+	}
+	_checkList() {
+		const { ref, topic } = this;
+		const lacksList = () => this.canPush() && ref === this.ref && this.presenceList.isOutdated(ref);
+		if (!lacksList()) return;
+		this._context.heartbeat.ask({ joins: true }, (response) => {
+			if (response?.joins !== "plain" || !lacksList()) return;
+			this.handleMessage({
+				join_ref: ref,
+				ref: null,
+				topic,
+				event: "presence_state",
+				payload: {}
+			});
+		});
 	}
 	_handleFailure(answer) {
 		const { status, response } = answer;
@@ -3275,7 +3523,8 @@ var Join = class {
 	_retryLater(retryAfterMs) {
 		if (this.state === "leaving") return this.finishLeave();
 		this._interrupt("errored");
-		if (this._isConnected()) this._rejoinTimer.scheduleTimeout(retryAfterMs);
+		const waitMs = Math.max(Number(retryAfterMs) || 0, this._revocation?.waitLeft() ?? 0);
+		if (this._isConnected()) this._rejoinTimer.scheduleTimeout(waitMs);
 	}
 	_createPush(event, payload) {
 		const { speaker } = this.members;
@@ -3374,6 +3623,7 @@ var JoinQueue = class {
 var JoinContext = class {
 	pace = new Pace();
 	queue = new JoinQueue();
+	hasPlainJoins = false;
 	constructor(socket, token, heartbeat, { intent, report, handleProgress }) {
 		this.socket = socket;
 		this.token = token;
@@ -3410,7 +3660,7 @@ var Joins = class {
 	claimTopic(join) {
 		const holder = this._holderOf(join.topic);
 		if (!holder) return this._giveTopic(join);
-		for (const member of join.members.all) holder.members.handleOpened(member);
+		for (const member of join.members.all) holder.members.announcer.handleOpened(member);
 		const generation = ++join.generation;
 		const isCurrent = () => generation === join.generation && (join.state === "joining" || join.state === "leaving");
 		const fail = (error) => join.state === "leaving" ? join.finishLeave() : join.failParams(error);
@@ -3438,6 +3688,7 @@ var Joins = class {
 		return Boolean(this._holderOf(join.topic)?.ref);
 	}
 	handleOpen() {
+		this._context.hasPlainJoins = false;
 		this._context.queue.handleOpen();
 		for (const join of this.all()) join.handleOpen();
 	}
@@ -3449,6 +3700,7 @@ var Joins = class {
 	handlePosition(at) {
 		for (const join of this._all.values()) {
 			if (join.state !== "joined") continue;
+			join.attachment.cursor.handleHeartbeat(at);
 			for (const { cursor, stage } of join.members.all) if (stage === "joined") cursor.handleHeartbeat(at);
 		}
 	}
@@ -3559,7 +3811,9 @@ var Demands = class {
 	}
 };
 // js/wingbeat/token/socket_token.js
+const SHARED_FAILURE_MS = 5e3;
 var SocketToken = class {
+	latest;
 	_state = new TokenState();
 	_demands = new Demands();
 	_connection = {
@@ -3570,6 +3824,7 @@ var SocketToken = class {
 	_sent;
 	_deadline = new Deadline();
 	_acceptedRound = 0;
+	_roundAt = 0;
 	_renewsChannels = false;
 	_user = 0;
 	constructor(settings, actions) {
@@ -3623,6 +3878,7 @@ var SocketToken = class {
 		const isCurrent = this._actions.watchConnection();
 		if (this._demands.isCacheOutdated()) this._state.outdate();
 		const skipCache = this._state.takeSkipCache();
+		if (skipCache) this._roundAt = Date.now();
 		const { round } = this._state;
 		const demand = skipCache ? this._demands.latest : this._demands.cached;
 		const fail = (cause) => {
@@ -3632,6 +3888,7 @@ var SocketToken = class {
 			const withToken = (token) => {
 				this._demands.cached = demand;
 				if (!isCurrent()) return;
+				this.latest = token ?? params?.token;
 				if (round === this._state.round) this._state.handleFetched();
 				then({
 					params: sendable(params),
@@ -3683,6 +3940,14 @@ var SocketToken = class {
 	handleRevocation() {
 		this._state.expire();
 		this.renew();
+	}
+	renewSince(time, then) {
+		const isRecent = this._roundAt >= time;
+		if (!this.canRenew() || isRecent && this._acceptedRound === this.round) return then(true);
+		if (isRecent && this.isRenewing()) return this.renew(then);
+		if (isRecent && Math.abs(Date.now() - this._roundAt) < SHARED_FAILURE_MS) return then(false);
+		this._state.outdate();
+		this.renew(then);
 	}
 	handleMissingRight(isFirstTime) {
 		if (isFirstTime) this._state.expire();
@@ -4038,6 +4303,8 @@ var Socket = class {
 // js/wingbeat/follow.js
 const MAX_SILENCE_MS = 35e3;
 const MAX_RETRY_MS = 36e5;
+const REVOKED_FOR_MS = 1e3;
+const MAX_RETURNS = 4;
 function follow(url, token, onEvent, { onError = () => {} } = {}) {
 	const follower = new Follower(url, token, onEvent, onError);
 	const unwatch = watchPage({
@@ -4057,6 +4324,8 @@ var Follower = class {
 	begun = new Set();
 	retryMs = 0;
 	_state = new TokenState();
+	returnDeadline = new Deadline();
+	returnsLeft = 0;
 	suspended;
 	constructor(url, token, onEvent, onError) {
 		this.url = url;
@@ -4114,18 +4383,31 @@ var Follower = class {
 		const { topic, event, payload } = message;
 		if (event === "phx_close" && payload?.reason) this._state.expire();
 		if (event === "phx_reply" && payload?.response?.right) this._state.expire();
+		const isRevoked = event === "phx_close" && payload?.reason === "revoked";
+		if (isRevoked) this.returnsLeft = MAX_RETURNS;
+		if (isRevoked || event === "phx_reply" && payload?.response?.stale) this.returnLater();
 		if (event === "phx_history") {
 			if (!this.begun.has(topic) && !/[?&]last_event_id=[^&]/.test(this.url) && payload?.state === "recovered") payload.state = "new";
 			this.begun.add(topic);
 		}
 		callSafely(this.onEvent, message);
 	}
+	returnLater() {
+		if (this.returnsLeft === 0) return;
+		const delay = REVOKED_FOR_MS * (1 + Math.random());
+		this.retryMs = Math.max(this.retryMs, delay);
+		this.returnDeadline.start(delay, () => {
+			this.returnsLeft -= 1;
+			this.hangUp();
+			this.open();
+		}, () => false);
+	}
 	expectInput() {
 		const expire = () => this.fail(new Error(`expected input within ${MAX_SILENCE_MS} ms, got none`));
 		this.deadline.start(MAX_SILENCE_MS, expire);
 	}
 	fail(error) {
-		this.request.abort();
+		this.hangUp();
 		this.openLater();
 		callSafely(this.onError, error);
 	}
@@ -4135,6 +4417,7 @@ var Follower = class {
 	hangUp() {
 		this.request.abort();
 		this.deadline.cancel();
+		this.returnDeadline.cancel();
 	}
 	suspend() {
 		this.suspended ??= this.request.signal.aborted ? "delay" : "request";
@@ -4186,7 +4469,10 @@ function cachedToken(request, { user, onLogout }) {
 			callSafely(onLogout);
 			throw logout;
 		}
-		if (!isId(id) || !token || typeof token !== "string") throw new Error(`expected JSON with token and id, or the status 401, got another response with the status ${status}`);
+		if (!isId(id) || !token || typeof token !== "string") {
+			const message = `expected JSON with token and id, or the status 401, got another response with the status ${status}`;
+			throw new Error(message, { cause: { status } });
+		}
 		cached = {
 			token,
 			number

@@ -343,7 +343,8 @@ const TEMPORARY_REASONS = [
 	"unavailable",
 	"join timeout",
 	"closed",
-	"token_expired"
+	"token_expired",
+	"revoked"
 ];
 const subscriptions = new WeakMap();
 var Subscription = class Subscription {

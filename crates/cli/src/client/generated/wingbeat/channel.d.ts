@@ -228,7 +228,8 @@ export declare class Channel<T extends Topic = any> {
      *
      * Channels with the same topic and params, ignoring `token`, share one join. If a later one makes the client repeat
      * the join, the `ok` callbacks of all of them run, because the server's channel has started afresh. A join with
-     * different params replaces the earlier join and closes its channels.
+     * different params replaces the earlier join and closes its channels. On the standalone server, a later channel needs
+     * another join only if it asks for stored messages or brings a token of its own.
      * @param {number} [timeout] How long to wait for a reply, in milliseconds. Default: the socket's `timeout`.
      * @returns {Push<T["join"]>}
      */
@@ -322,6 +323,10 @@ export declare class Channel<T extends Topic = any> {
     onLoad(callback: (reason: LoadReason, signal: AbortSignal) => unknown): number;
     /**
      * Runs the callback after you leave or the server closes the channel.
+     *
+     * If the server revokes the topic's tokens, the channel first reports the error `{reason: "revoked"}`, and rejoins with
+     * fresh tokens. It closes with the same payload only if these don't allow the topic, or if its params function fails
+     * with a 4xx status other than 408 or 429.
      * @param {(payload: any, ref?: string | null, joinRef?: string | null) => void} callback
      */
     onClose(callback: (payload: any, ref?: string | null, joinRef?: string | null) => void): number;

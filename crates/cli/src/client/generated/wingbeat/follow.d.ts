@@ -18,7 +18,8 @@ export type Token = string | null | undefined | Promise<string | null | undefine
  *
  * If the server kicks the client from one of several topics, or rejects one of them after a reconnect, the stream stays
  * open. `follow` doesn't resubscribe to that topic until the next time it opens a stream. If the client was kicked or
- * lacked a permission, `follow` fetches a fresh token for that stream.
+ * lacked a permission, `follow` fetches a fresh token for that stream. After a `phx_close` with the reason `revoked`, it
+ * opens such a stream within 2 seconds, because the new token may still allow the topic.
  *
  * `follow` closes its connection when the user leaves the page, and resumes from the last event if they return with the
  * Back button.

@@ -215,12 +215,12 @@ export declare class Socket<R extends Route[] = any> {
      * The client calls your token function with `true`, so that it skips its cache, and calls it again until it succeeds.
      * On the standalone server, the client also renews the tokens of its channels. If the socket is disconnected or the
      * user is a guest, the next connection uses the new tokens. If the token belongs to another user, the socket
-     * reconnects as that user.
+     * reconnects as that user. It also reconnects if a Rust server needs a new connection to apply the token, for example
+     * because the user's role has changed.
      *
      * To be sure that the socket is using the new token, await `renewed` instead of this method's result.
      * @returns {Promise<boolean>} Whether the server accepted the new token in time on the current connection. The result
-     *   is also `false` if the socket has switched to another user. If the server rejects the token, `onError` reports
-     *   it.
+     *   is also `false` if the socket has reconnected. If the server rejects the token, `onError` reports it.
      */
     reauth(): Promise<boolean>;
     /**
