@@ -7,11 +7,12 @@
 
 import { History } from "./testing/history.js";
 import { Network } from "./testing/network.js";
-import { checkEvent, checkPatterns, matches } from "./testing/rules.js";
+import { checkEvent, checkPatterns, checkPermissionList, matches } from "./testing/rules.js";
 import { Session } from "./testing/session.js";
 import { FakeTopic } from "./testing/topic.js";
 
 /** @typedef {import("./testing/rules.js").Claims} Claims */
+/** @typedef {import("./testing/rules.js").Permission} Permission */
 
 /**
  * An in-memory server for a page's tests, which plays the standalone server, your backend and the other users.
@@ -34,6 +35,8 @@ export class FakeServer {
   #topics = new Map();
   /** @type {import("./testing/session.js").RecordedPush[]} */
   #pushes = [];
+  /** @type {import("./testing/session.js").User[]} one for each call of `socketOptions` */
+  #users = [];
   #counter = { latest: 0 };
   #historyPatterns;
 
@@ -56,6 +59,7 @@ export class FakeServer {
    */
   socketOptions(claims) {
     const user = Session.userOf(claims);
+    this.#users.push(user);
     const topicOf = (/** @type {string} */ name) => this.#topic(name);
     const transport = this.#network.transport((link) => new Session(link, user, topicOf, this.#pushes));
     return { transport, vsn: "2.0.0", authToken: undefined, longPollFallbackMs: undefined, reconnectAfterMs: () => 0 };
@@ -104,6 +108,25 @@ export class FakeServer {
    */
   gap(topic) {
     this.#change(topic, (found) => found.loseHistory());
+  }
+
+  /**
+   * Changes a user's permissions in a topic, and revokes the user's tokens for it, as your backend does.
+   *
+   * The user's clients rejoin after a little more than a second, so use `joined` to wait for them. Without any
+   * permission, that join is rejected, and their channels close.
+   * @param {string | number} user
+   * @param {string} topic
+   * @param {Permission[]} [permissions] The permissions that the user's next token grants in the topic. Default: none.
+   */
+  revoke(user, topic, permissions = []) {
+    checkPermissionList(permissions);
+    const revoked = this.#users.filter(({ sub }) => sub === String(user));
+    if (revoked.length === 0) throw new Error(`expected a user that was passed to socketOptions, found ${JSON.stringify(user)}`);
+    this.#change(topic, (found) => {
+      for (const { changedPermissions } of revoked) changedPermissions.set(topic, [...permissions]);
+      found.revoke(String(user));
+    });
   }
 
   /** Drops all connections. Clients can't connect again until `reconnect`. */

@@ -132,6 +132,47 @@ const CASES = {
     await becomes(() => first.log, ["load", 1]);
   },
 
+  async "a later channel needs no join unless it wants stored messages"(t, server) {
+    const socket = connect(t, server);
+    const first = watch(socket, "board:1");
+    await becomes(first.list, { ann: [{}] });
+    const joinRef = first.channel.joinRef();
+    const second = watch(socket, "board:1");
+    await becomes(second.list, { ann: [{}] });
+    await sendNotes(server, "board:1", 1);
+    await becomes(() => [first.log.at(-1), second.log.at(-1)], [1, 1]);
+    assert.equal(first.channel.joinRef(), joinRef);
+
+    const third = watch(socket, "board:1", { history: { last: 1 } });
+    await becomes(() => third.log, ["new", 1]);
+    assert.notEqual(first.channel.joinRef(), joinRef);
+  },
+
+  async "a member whose role is lowered returns with its new permissions, and misses nothing"(t, server) {
+    const { channel, log } = watch(connect(t, server, { sub: "ann", topics: { "board:1": ["presence", "send"] } }), "board:1");
+    const bob = watch(connect(t, server, { sub: "bob" }), "board:1");
+    channel.onClose(() => log.push("closed"));
+    await becomes(bob.list, { ann: [{}], bob: [{}] });
+    await server.revoke("ann", "board:1", ["watch"]);
+    await sendNotes(server, "board:1", 1);
+    await becomes(() => [log, bob.log], [["new", "recovered", 1], ["new", 1]]);
+    assert.equal((await answer(channel.push("typing"))).response.right, "send");
+    await becomes(bob.list, { bob: [{}] });
+  },
+
+  async "a revocation closes the channels of a member who has no permission left"(t, server) {
+    const socket = connect(t, server, { sub: "ann", topics: { "live:1": ["join"], "live:2": ["join"] } });
+    const removed = [watch(socket, "live:1"), watch(socket, "live:1")];
+    const other = watch(socket, "live:2");
+    await Promise.all([...removed, other].map(({ reply }) => reply));
+    await server.revoke("ann", "live:1");
+    await sendNotes(server, "live:1", 1);
+    await sendNotes(server, "live:2", 2);
+    await becomes(() => removed.map(({ channel }) => channel.state), ["closed", "closed"]);
+    assert.deepEqual([...removed, other].map(({ log }) => log), [[], [], [2]]);
+    assert.equal(await server.hasMembers("live:1"), false);
+  },
+
   async "a push reaches the other members as a client event"(t, server) {
     const ann = watch(connect(t, server), "live:1");
     const bob = watch(connect(t, server, { sub: "bob" }), "live:1");
@@ -233,6 +274,21 @@ describe("only the fake", () => {
     assert.deepEqual(log.slice(4), ["recovered", 3]);
   });
 
+  test("lets a revoked client return with fake timers, and a new token grant the topic again", async (t) => {
+    t.mock.timers.enable();
+    const server = new FakeServer();
+    const { channel } = watch(connect(t, server, { sub: 7 }), "live:1");
+    await server.joined("live:1");
+    server.revoke(7, "live:1", ["join"]);
+    assert.deepEqual(server.topics, []);
+    t.mock.timers.tick(5000);
+    await server.joined("live:1");
+    assert.deepEqual([channel.state, server.presence("live:1")], ["joined", {}]);
+
+    server.revoke(7, "live:1");
+    assert.equal((await watch(connect(t, server, { sub: 7 }), "live:1").reply).status, "ok");
+  });
+
   test("keeps the order if a handler calls it", async (t) => {
     const server = new FakeServer();
     const socket = connect(t, server);
@@ -267,6 +323,8 @@ describe("only the fake", () => {
     assert.throws(() => server.broadcast("a:1", "phx_close"), /reserved/);
     assert.throws(() => server.broadcast("a:1", "note", "Hi"), /expected an object as the payload/);
     assert.throws(() => server.setPresence("a:1", "bob"), /expected an object or null/);
+    assert.throws(() => server.revoke("a:1", "ann"), /expected a user that was passed to socketOptions/);
+    assert.throws(() => server.revoke("ann", "a:1", "watch"), /expected a list of permissions/);
     assert.throws(() => server.gap("a:1"), /expected a topic with history/);
   });
 });

@@ -25,6 +25,8 @@ class Fake extends FakeServer {
 class Real {
   /** @type {Map<string, {socket: Socket, channel: import("../../js/wingbeat.js").Channel}>} by topic and user */
   #others = new Map();
+  /** @type {Map<string, Claims["topics"]>} the permissions that `revoke` has changed, by user */
+  #changed = new Map();
   #start;
   #server;
   #proxy;
@@ -50,7 +52,8 @@ class Real {
 
   /** @param {Claims} claims */
   socketOptions(claims) {
-    const authToken = sign({ topics: { "*": ["presence", "send"] }, ...claims });
+    const { sub, topics = { "*": ["presence", "send"] } } = claims;
+    const authToken = () => sign({ ...claims, topics: { ...topics, ...this.#changed.get(`${sub}`) } });
     return { transport: WebSocket, authToken, timeout: PATIENCE, reconnectAfterMs: () => 10 };
   }
 
@@ -74,6 +77,15 @@ class Real {
     this.#others.set(key, other);
     if (meta) await other.channel.push("phx_presence", { state: phx_state }).answer();
     else await other.channel.leave().answer();
+  }
+
+  /**
+   * Unlike the fake, this can't take away what a pattern with `*` grants.
+   * @param {string} id @param {string} topic @param {import("../../js/testing.js").Permission[]} [permissions]
+   */
+  async revoke(id, topic, permissions = []) {
+    this.#changed.set(id, { ...this.#changed.get(id), [topic]: permissions });
+    await api(this.#server, "revoke", { id, topic });
   }
 
   /** Restarts the server, which loses the histories of all topics. */

@@ -30,10 +30,13 @@ export function checkPatterns(patterns) {
 /** @param {Record<string, Permission[]>} topics */
 export function checkPermissions(topics) {
   checkPatterns(Object.keys(topics));
-  for (const list of Object.values(topics)) {
-    if (!Array.isArray(list) || !list.every((name) => PERMISSIONS.includes(name))) {
-      throw new TypeError(`expected a list of permissions (${PERMISSIONS.join(", ")}), found ${JSON.stringify(list)}`);
-    }
+  for (const list of Object.values(topics)) checkPermissionList(list);
+}
+
+/** @param {unknown} list */
+export function checkPermissionList(list) {
+  if (!Array.isArray(list) || !list.every((name) => PERMISSIONS.includes(name))) {
+    throw new TypeError(`expected a list of permissions (${PERMISSIONS.join(", ")}), found ${JSON.stringify(list)}`);
   }
 }
 

@@ -7,7 +7,14 @@ import { checkPermissions, isReserved, permissionsIn } from "./rules.js";
 /** @import { Claims, Permission } from "./rules.js" */
 /** @import { FakeTopic, Member } from "./topic.js" */
 
-/** @typedef {{sub: string, info: object, topics: Record<string, Permission[]>}} User */
+/**
+ * @typedef {object} User
+ * @property {string} sub
+ * @property {object} info
+ * @property {Record<string, Permission[]>} topics the permissions by pattern
+ * @property {Map<string, Permission[]>} changedPermissions by topic; after a revocation, they replace those of `topics`
+ */
+
 /** @typedef {{topic: string, event: string, payload: any}} RecordedPush */
 /** @typedef {RecordedPush & {joinRef: string | null, ref: string | null}} ClientMessage */
 /** @typedef {{reason: string, topic?: string, right?: Permission, patterns?: string[]}} Rejection */
@@ -30,7 +37,7 @@ export class Session {
     }
     const { sub, info = {}, topics = { "*": ["presence", "send"] } } = claims;
     checkPermissions(topics);
-    return { sub: String(sub), info, topics };
+    return { sub: String(sub), info, topics, changedPermissions: new Map() };
   }
 
   /**
@@ -69,16 +76,20 @@ export class Session {
   }
 
   /** @param {ClientMessage} message */
-  #answerHeartbeat({ ref }) {
+  #answerHeartbeat({ ref, payload: question }) {
     const history = Array.from(this.#members.keys(), (topic) => this.#topicOf(topic).history).find(Boolean);
-    const payload = { response: { at: history?.latest() }, status: "ok" };
+    // The fake handles each push at once, and its joins bring nothing but the presence list and the history.
+    const idle = this.#members.has(question?.topic) ? true : undefined;
+    const joins = question?.joins === true ? "plain" : undefined;
+    const payload = { response: { at: history?.latest(), idle, joins }, status: "ok" };
     this.#link.deliver(JSON.stringify([null, ref, "phoenix", "phx_reply", payload]));
   }
 
   /** @param {ClientMessage} message */
   #join(message) {
     const { joinRef, topic: name, payload } = message;
-    const permissions = permissionsIn(this.#user.topics, name);
+    const changed = this.#user.changedPermissions.get(name);
+    const permissions = permissionsIn(changed ? { [name]: changed } : this.#user.topics, name);
     if (!permissions.has("join")) {
       const reason = `missing the permission join in ${name}: none of the client's patterns matches`;
       this.#reply(message, { reason, topic: name, right: "join", patterns: Object.keys(this.#user.topics) });
@@ -89,7 +100,8 @@ export class Session {
     if (earlier) topic.push(earlier, "phx_handover", {});
     this.#reply(message);
 
-    const member = { joinRef, permissions, deliver: (/** @type {string} */ frame) => this.#link.deliver(frame) };
+    const deliver = (/** @type {string} */ frame) => this.#link.deliver(frame);
+    const member = { joinRef, user: this.#user.sub, permissions, deliver, revoke: () => this.#leave(name, "revoked") };
     const asksForHistory = topic.history && /[?&]phx_history=1(&|$)/.test(this.#link.url);
     if (payload?.phx_history || asksForHistory) topic.catchUp(member, payload?.phx_history ?? {});
     this.#closeChannel(name);
@@ -102,19 +114,19 @@ export class Session {
     if (permissions.has("watch")) topic.push(member, "presence_state", topic.presences());
   }
 
-  /** @param {string} topic */
-  #leave(topic) {
-    this.#closeChannel(topic);
+  /** @param {string} topic @param {"revoked"} [reason] */
+  #leave(topic, reason) {
+    this.#closeChannel(topic, reason);
     this.#topicOf(topic).track(this, this.#user.sub, null);
   }
 
-  /** @param {string} topic */
-  #closeChannel(topic) {
+  /** @param {string} topic @param {"revoked"} [reason] */
+  #closeChannel(topic, reason) {
     const member = this.#members.get(topic);
     if (!member) return;
     this.#members.delete(topic);
     this.#topicOf(topic).remove(member);
-    member.deliver(JSON.stringify([member.joinRef, member.joinRef, topic, "phx_close", {}]));
+    member.deliver(JSON.stringify([member.joinRef, reason ? null : member.joinRef, topic, "phx_close", { reason }]));
   }
 
   /** @param {Member} member @param {string} topic @param {any} payload @returns {Rejection | undefined} */

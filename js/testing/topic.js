@@ -6,8 +6,10 @@
  * One join of a client.
  * @typedef {object} Member
  * @property {string | null} joinRef
+ * @property {string} user
  * @property {Set<import("./rules.js").Permission>} permissions
  * @property {(frame: string) => void} deliver
+ * @property {() => void} revoke ends the join
  */
 
 /** @typedef {{at?: string, self?: string, last?: number}} HistoryRequest */
@@ -46,6 +48,13 @@ export class FakeTopic {
   /** @param {Member} member */
   remove(member) {
     this.#members.delete(member);
+  }
+
+  /** @param {string} user */
+  revoke(user) {
+    for (const member of this.#members) {
+      if (member.user === user) member.revoke();
+    }
   }
 
   /** Sends an event to one member. @param {Member} member @param {string} event @param {unknown} payload */
