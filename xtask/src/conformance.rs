@@ -84,7 +84,7 @@ pub(crate) fn node_test(workspace: &Workspace, suite: &str) -> Command {
             &["--test-force-exit", "--test-concurrency=1"]
         }
         "phoenix" | "supabase" => &["--test-force-exit", "--test-concurrency=2"],
-        "deploy" | "peers" | "proxies" | "recipes" | "sse" | "stored" => &["--test-force-exit"],
+        "churn" | "deploy" | "peers" | "proxies" | "recipes" | "sse" | "stored" => &["--test-force-exit"],
         _ => &[],
     };
     let mut node = workspace.command("node");
@@ -188,6 +188,13 @@ fn on_brokers(workspace: &Workspace, suite: &str, routed_files: &[&str]) -> Resu
 /// on every broker, and a million notes on small ones.
 pub(crate) fn standalone(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut node = node_test(workspace, "standalone");
+    node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?).env(size(workspace), "1");
+    Ok(Tally::of(&workspace.run(&mut node)?))
+}
+
+/// Disturbs pages on real nodes at random, and checks that they recover.
+pub(crate) fn churn(workspace: &Workspace) -> Result<Tally, Failure> {
+    let mut node = node_test(workspace, "churn");
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?).env(size(workspace), "1");
     Ok(Tally::of(&workspace.run(&mut node)?))
 }

@@ -256,6 +256,9 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("standalone", MeasuresTime, conformance::standalone,
         "the standalone server: options, tokens, rights and the webhook; a deploy and a crash with 1,000 users")
         .needs(&[BROKERS, POSTGRES, NPM, PYTHON_PACKAGE, &[program("openssl")]]),
+    Step::new("churn", MeasuresTime, conformance::churn,
+        "pages on two nodes recover by themselves from lost brokers, changed roles, failing loads and cuts")
+        .needs(&[BROKERS, POSTGRES, NPM]),
     Step::new("team-chat", MeasuresTime, projects::team_chat,
         "the manual's team chat, with Django, two nodes and a real browser")
         .needs(&[PAGES, BROKERS, &[Tool::Python("xtask/lints"), program("curl"), program("openssl")]]),

@@ -49,7 +49,7 @@ const OTHERS: &[Stage] = &[
     &[&["in-time", "timeouts", "distance", "bursts", "answers"]],
     // These steps run alone, one after the other: they keep the cores busy, and their clients have the default
     // timeouts, which could expire under additional load.
-    &[&["defaults", "standalone", "team-chat", "engines"]],
+    &[&["defaults", "standalone", "churn", "team-chat", "engines"]],
     // These steps compile and then measure time, or are slow in an emulator, so each has the machine to itself.
     &[&["old-nodes", "brokers", "wine", "windows", "qemu", "miri"]],
 ];
