@@ -113,7 +113,8 @@ impl Channel {
     }
 
     /// Joins the topic. Await the result to get the server's response. While the socket is connecting, the join waits
-    /// for the connection. The timeout starts now, and includes that wait.
+    /// for the connection. Above the server's join rate, it also waits for its turn. The timeout starts now, and
+    /// includes both waits.
     ///
     /// Calling this method again doesn't send another join. It returns the response to the current join, or to the next
     /// one if the channel is not joined.
@@ -299,8 +300,8 @@ impl Channel {
         self.add(|id| ChannelListener::Join(id, Box::new(move |result| callback(result))))
     }
 
-    /// Calls `callback` when the channel crashes on the server or the connection is lost. The channel rejoins
-    /// automatically.
+    /// Calls `callback` when the channel crashes on the server, its topic is [revoked](ChannelError::Revoked), or the
+    /// connection is lost. The channel rejoins automatically.
     pub fn on_error(&self, callback: impl FnMut(&ChannelError) + MaybeSend + 'static) -> CallbackRef {
         let mut callback = Sendable::new(callback);
         self.add(|id| ChannelListener::Error(id, Box::new(move |error| callback(error))))
@@ -313,7 +314,8 @@ impl Channel {
         self.add(|id| ChannelListener::History(id, Box::new(move |state| (*callback)(state))))
     }
 
-    /// Calls `callback` when the channel is closed: you left it, or the server closed it.
+    /// Calls `callback` when the channel is closed: you left it, the server closed it, or the server rejected the join
+    /// after a [revocation](ChannelError::Revoked).
     pub fn on_close(&self, callback: impl FnMut() + MaybeSend + 'static) -> CallbackRef {
         let mut callback = Sendable::new(callback);
         self.add(|id| ChannelListener::Close(id, Box::new(move || (*callback)())))

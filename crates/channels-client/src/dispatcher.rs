@@ -20,7 +20,7 @@ use crate::outage::{ConnectionLoss, Outage, shown};
 use crate::param_source::ParamSource;
 use crate::questions::{HandlerAnswer, RunningHandlers, ServerQuestion};
 use crate::queue::{EventStreamQueue, ReceivedEvent};
-use crate::session::{ChannelId, ProtocolSession, SessionAction, is_refusal};
+use crate::session::{ChannelId, ProtocolSession, RefusalKind, SessionAction, is_refusal};
 use crate::state::{ConnectionEnd, SocketState};
 use crate::system::{Instant, now};
 
@@ -91,18 +91,21 @@ impl ChannelEntry {
     fn handle_joined(&mut self, answer: &Result<Payload, PushError>) {
         self.failed_joins = if answer.is_ok() { 0 } else { self.failed_joins.saturating_add(1) };
         // The caller of `join` gets the first failure, and the outage of a connection has its own warning.
-        if self.failed_joins == 2
-            && let Err(error) = answer
+        if let Err(error) = answer
             && !matches!(error, PushError::NotSent(_))
             && !self.listeners.has(|listener| matches!(listener, ChannelListener::Join(..)))
         {
-            self.warn(&shown(error), "cannot join the channel; retrying");
+            if RefusalKind::of(error) == RefusalKind::TooManyChannels {
+                self.warn(&shown(error), "cannot join the channel until another one is left");
+            } else if self.failed_joins == 2 {
+                self.warn(&shown(error), "cannot join the channel; retrying");
+            }
         }
         self.listeners.handle_joined(answer);
     }
 
     fn handle_error(&mut self, error: &ChannelError) {
-        if matches!(error, ChannelError::Server(_))
+        if matches!(error, ChannelError::Server(_) | ChannelError::Revoked)
             && !self.listeners.has(|listener| matches!(listener, ChannelListener::Error(..)))
         {
             self.warn(&shown(error), "the channel has failed; rejoining");
@@ -110,10 +113,9 @@ impl ChannelEntry {
         self.listeners.handle_error(error);
     }
 
-    fn handle_dismissal(&self, payload: RawPayload<'_>) {
+    fn handle_dismissal(&self, payload: &Payload) {
         if !self.listeners.has(|listener| matches!(listener, ChannelListener::Close(..))) {
-            let payload = payload.to_payload().unwrap_or(Payload::empty());
-            self.warn(&payload_text(&payload), "the server has closed the channel, which won't rejoin");
+            self.warn(&payload_text(payload), "the server has closed the channel, which won't rejoin");
         }
     }
 
@@ -218,8 +220,6 @@ impl Dispatcher {
     fn handle_message(&mut self, incoming: &Incoming<'_>, now: Instant) -> Option<ChannelId> {
         if incoming.status.is_some() {
             self.outage.handle_reply();
-        } else if let Some(channel) = self.session.channel_dismissed_by(incoming) {
-            self.with_entry(channel, |entry| entry.handle_dismissal(incoming.payload));
         }
         let mut channel = self.session.handle_message(incoming, now);
         if let Some(id) = channel
@@ -277,6 +277,7 @@ impl Dispatcher {
             SessionAction::Joined(channel, answer) => self.with_entry(channel, |entry| entry.handle_joined(&answer)),
             SessionAction::Errored(channel, error) => self.with_entry(channel, |entry| entry.handle_error(&error)),
             SessionAction::HistoryMoved { channel, at, state } => self.handle_moved(channel, &at, state),
+            SessionAction::Dismissed(channel, why) => self.with_entry(channel, |entry| entry.handle_dismissal(&why)),
             SessionAction::Closed(channel) => {
                 self.with_entry(channel, |entry| entry.listeners.handle_close());
                 self.channels.remove(&channel);

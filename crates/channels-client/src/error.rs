@@ -125,6 +125,10 @@ pub enum ChannelError {
     /// the server would otherwise handle later pushes without knowing that one was missing.
     #[error("a push was refused: too much output waits for the server")]
     BufferFull,
+    /// The server has revoked the user's tokens for this topic. After about a second, the channel joins again with
+    /// fresh tokens. If the server rejects that join, the channel closes.
+    #[error("the server revoked the tokens for this topic")]
+    Revoked,
 }
 
 /// An error that doesn't belong to a single push or channel. It is passed to

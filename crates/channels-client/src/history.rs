@@ -21,7 +21,8 @@ pub struct HistoryOptions {
 }
 
 impl HistoryOptions {
-    /// Sets how many of the latest messages to receive after the first join, and after a gap. Default: none.
+    /// Sets how many of the latest messages to receive after the first join, and after a rejoin that reports a gap.
+    /// Default: none.
     #[must_use]
     pub fn with_last(self, last: u32) -> Self {
         Self { last: Some(last), ..self }

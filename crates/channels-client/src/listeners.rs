@@ -31,6 +31,8 @@ pub(crate) enum ChannelListener {
     Error(CallbackRef, Box<dyn FnMut(&ChannelError) + Send>),
     History(CallbackRef, Box<dyn FnMut(HistoryState) + Send>),
     Close(CallbackRef, Box<dyn FnMut() + Send>),
+    /// The client's own callback for [`ChannelError::Revoked`].
+    Revocation(Box<dyn FnMut() + Send>),
     Hook(Hook),
 }
 
@@ -44,7 +46,7 @@ impl ChannelListener {
             | Self::Error(CallbackRef(id), _)
             | Self::History(CallbackRef(id), _)
             | Self::Close(CallbackRef(id), _) => callback == Some(*id),
-            Self::Queue(_) | Self::Hook(_) => false,
+            Self::Queue(_) | Self::Revocation(_) | Self::Hook(_) => false,
         }
     }
 }
@@ -169,8 +171,10 @@ impl ChannelListeners {
 
     pub(crate) fn handle_error(&mut self, error: &ChannelError) {
         for listener in self.current() {
-            if let ChannelListener::Error(_, callback) = listener {
-                call(|| callback(error));
+            match listener {
+                ChannelListener::Error(_, callback) => call(|| callback(error)),
+                ChannelListener::Revocation(callback) if matches!(error, ChannelError::Revoked) => callback(),
+                _ => {}
             }
         }
     }

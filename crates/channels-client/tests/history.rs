@@ -111,3 +111,20 @@ async fn events_return_the_position_to_continue_from() {
         assert_eq!(next(&mut events).await, (expected.to_owned(), Some(position.to_owned())));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_live_gap_replaces_the_position_of_a_lost_history() {
+    let (mut server, mut client, socket) = Server::with_client().await;
+    let room = socket.channel("room:1", json!({})).with_history(HistoryOptions::default().with_last(20));
+    let mut events = room.events::<RawEvent>();
+    room.join();
+    client.accept_join_with(json!({ "state": "new", "at": "@lost.900" }), &[]).await;
+    client.send(json!([null, null, "room:1", "phx_history", { "state": "gap", "at": "@a.1" }])).await;
+    client.send_message(2).await;
+    assert_eq!(next(&mut events).await.0, "gap");
+    assert_eq!(next(&mut events).await.0, r#"said {"n":2}"#);
+    client.expect("heartbeat").await;
+    drop(client);
+    let (_, payload) = server.accept().await.accept_join().await;
+    assert_eq!(payload["phx_history"], json!({ "last": 20, "at": "@a.2" }));
+}

@@ -10,6 +10,7 @@ pub use self::state::{Entry, Meta, Presences};
 use self::state::{KeyChange, PresenceMirror, StatePayload};
 use crate::callback::call;
 use crate::channel::Channel;
+use crate::listeners::ChannelListener;
 use crate::lock::lock;
 use crate::queue::ReceivedEvent;
 use crate::system::{MaybeSend, Sendable};
@@ -30,7 +31,7 @@ use crate::system::{MaybeSend, Sendable};
 /// ```
 ///
 /// A `Presence` keeps its channel joined. It has one callback of each kind, so setting a callback replaces the previous
-/// one.
+/// one. After a [revocation](crate::ChannelError::Revoked), the list is empty until the server sends a new one.
 #[derive(Clone)]
 pub struct Presence {
     _channel: Channel,
@@ -66,6 +67,8 @@ impl Presence {
         let for_diff = inner.clone();
         channel.listen(state, move |received| for_state.handle_state(received));
         channel.listen(diff, move |received| for_diff.handle_diff(received));
+        let for_revocation = inner.clone();
+        channel.add_listener(ChannelListener::Revocation(Box::new(move || for_revocation.handle_revocation())));
         Self { _channel: channel.clone(), inner }
     }
 
@@ -106,6 +109,12 @@ impl PresenceInner {
             }
             Err(error) => tracing::debug!(error = error.outline(), "skipped a malformed presence_state"),
         }
+    }
+
+    /// Empties the list, because the next token may lack the permission to see it, and then no new list arrives.
+    fn handle_revocation(&self) {
+        let changes = lock(&self.tracker).handle_state(Presences::new(), None);
+        self.notify(changes);
     }
 
     fn handle_diff(&self, received: &ReceivedEvent<'_>) {

@@ -10,6 +10,7 @@ use wingbeat_phoenix::{Payload, Topic, events};
 use wingbeat_websocket::CloseCode;
 
 use super::fallback::{Fallback, NextAttempt};
+use super::join_queue::JoinQueue;
 use super::login::is_refusal;
 use super::token::{Phase, TokenCall, TokenFault};
 use super::unconfirmed::UnconfirmedOutput;
@@ -69,7 +70,7 @@ impl<A> ProtocolSession<A> {
     /// Carries out the `disconnect` that waits in `pending_close`. Does nothing if there is none.
     fn close_connection(&mut self, now: Instant) {
         let Some((code, reason)) = self.pending_close.take() else { return };
-        self.close_left_channels();
+        self.close_left_channels(now);
         self.stop_watching();
         if let Some(fallback) = &mut self.fallback {
             fallback.end_trial();
@@ -126,6 +127,7 @@ impl<A> ProtocolSession<A> {
         self.reconnect.succeeded_at = Some(now);
         self.has_heartbeats = needs_heartbeat;
         self.unconfirmed = UnconfirmedOutput::default();
+        self.join_queue = JoinQueue::new(now);
         if needs_heartbeat {
             self.await_heartbeat(now);
         }

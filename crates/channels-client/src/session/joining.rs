@@ -8,6 +8,7 @@ use std::time::Duration;
 use wingbeat_phoenix::{Payload, Topic, events};
 
 use super::cursor::HistoryCursor;
+use super::refusal::RefusalKind;
 use super::rights::{ChannelRights, SentToken};
 use super::{
     ChannelId, ChannelRecord, Deadline, Hint, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, RetryCounter,
@@ -40,6 +41,7 @@ impl<A> ProtocolSession<A> {
             has_overflowed: false,
             cursor: self.policy.catches_up.then(HistoryCursor::implicit),
             rights: ChannelRights::default(),
+            revocation: None,
         };
         self.channels.insert(channel, record);
     }
@@ -99,7 +101,7 @@ impl<A> ProtocolSession<A> {
         }
         let payload = match payload {
             Ok(payload) => payload,
-            Err(_) if is_leaving => return self.close(channel),
+            Err(_) if is_leaving => return self.close(channel, now),
             Err(error) => {
                 record.rights.token.handle_failure(now);
                 return self.handle_join_answer(channel, Err(error), now);
@@ -141,6 +143,7 @@ impl<A> ProtocolSession<A> {
             Ok(response) => {
                 record.rejoin.succeeded_at = Some(now);
                 record.replaced_ref = None;
+                record.revocation = None;
                 if let Some(cursor) = &mut record.cursor {
                     cursor.accepted_joins += 1;
                 }
@@ -148,14 +151,38 @@ impl<A> ProtocolSession<A> {
                 self.set_state(channel, ChannelState::Joined);
                 self.send_buffer(channel);
             }
-            Err(error) => {
-                self.leave_replaced(channel);
-                self.set_state(channel, ChannelState::Errored);
-                self.schedule_rejoin(channel, retry_after::of_refusal(error), now);
-            }
+            Err(error) => self.retry_join(channel, error, now),
         }
         self.answer_waiters(joiners, &answer);
         self.actions.push_back(SessionAction::Joined(channel, answer));
+    }
+
+    /// Makes a channel whose join has failed errored, and plans its next attempt.
+    fn retry_join(&mut self, channel: ChannelId, error: &PushError, now: Instant) {
+        let retry_after = retry_after::of_refusal(error);
+        let is_too_fast = error.reason().is_some_and(|reason| reason == "rate_limited");
+        if is_too_fast && let Some(retry_after) = retry_after {
+            self.join_queue.handle_rate_limit(channel, retry_after, now);
+        }
+        self.leave_replaced(channel);
+        self.set_state(channel, ChannelState::Errored);
+
+        if RefusalKind::of(error) == RefusalKind::TooManyChannels {
+            if self.join_queue.handle_no_room(channel) {
+                return;
+            }
+        } else if !is_too_fast {
+            // This join may have held the place that another one was denied.
+            self.handle_vacancy(now);
+        }
+        self.schedule_rejoin(channel, retry_after, now);
+    }
+
+    /// Call this when the server may have room for one more channel. The usual delay gives it time to end the old one.
+    fn handle_vacancy(&mut self, now: Instant) {
+        if let Some(channel) = self.join_queue.take_surplus() {
+            self.schedule_rejoin(channel, None, now);
+        }
     }
 
     pub(super) fn handle_join_overdue(&mut self, channel: ChannelId, now: Instant) {
@@ -214,8 +241,11 @@ impl<A> ProtocolSession<A> {
     pub(super) fn handle_channel_down(&mut self, channel: ChannelId, reason: &ChannelError, now: Instant) {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         record.rights.token.handle_interruption();
+        if let Some(revocation) = &mut record.revocation {
+            revocation.handle_connection_loss();
+        }
         match record.state {
-            ChannelState::Leaving => self.close(channel),
+            ChannelState::Leaving => self.close(channel, now),
             ChannelState::Joining | ChannelState::Joined => self.fail(channel, reason.clone(), now),
             _ => {}
         }
@@ -226,7 +256,7 @@ impl<A> ProtocolSession<A> {
     pub(super) fn fail(&mut self, channel: ChannelId, reason: ChannelError, now: Instant) {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         if record.state == ChannelState::Leaving {
-            return self.close(channel);
+            return self.close(channel, now);
         }
         self.timers.cancel(&mut record.overdue);
         self.set_state(channel, ChannelState::Errored);
@@ -237,12 +267,17 @@ impl<A> ProtocolSession<A> {
     }
 
     /// Closes the channel permanently and tells the application.
-    pub(super) fn close(&mut self, channel: ChannelId) {
+    pub(super) fn close(&mut self, channel: ChannelId, now: Instant) {
         let Some(mut record) = self.channels.remove(&channel) else { return };
         Self::reset(&mut self.timers, &mut record.rejoin);
         self.timers.cancel(&mut record.overdue);
         if self.topics.get(&record.topic) == Some(&channel) {
             self.topics.remove(&record.topic);
+        }
+        let may_free_place = record.has_begun && !self.join_queue.is_surplus(channel);
+        self.join_queue.handle_state(channel, ChannelState::Closed);
+        if may_free_place {
+            self.handle_vacancy(now);
         }
         self.fail_all(channel, &PushError::Closed);
         self.answer_waiters(record.joiners, &Err(PushError::Closed));
@@ -267,6 +302,9 @@ impl<A> ProtocolSession<A> {
 
     /// Begins a new attempt to join: forgets the earlier one, starts the timeout, and requests the payload.
     pub(super) fn begin_join(&mut self, channel: ChannelId, now: Instant) {
+        if !self.prepare_revoked_join(channel, now) {
+            return;
+        }
         let Some(record) = self.channels.get_mut(&channel) else { return };
         let topic = record.topic.clone();
         let timeout = record.timeout;
@@ -289,15 +327,33 @@ impl<A> ProtocolSession<A> {
 
     /// Asks the application for the payload of the join, if the connection is open. Otherwise
     /// [`handle_channel_open`](Self::handle_channel_open) asks later, because a payload from before the connect could
-    /// be outdated.
+    /// be outdated. The join may also have to wait for its turn in the queue.
     pub(super) fn request_payload(&mut self, channel: ChannelId) {
         // An older channel of this topic may still have to send its leave. This join waits until it has done so.
         let earlier = self.channels.get(&channel).and_then(|record| self.first_unsent_leave(&record.topic));
         let can_send = self.is_open() && earlier.is_none_or(|earlier| earlier == channel);
         let Some(record) = self.channels.get_mut(&channel) else { return };
         record.joins += 1;
-        if can_send {
-            record.rights.attempt.handle_join();
+        if !can_send {
+            return;
+        }
+        record.rights.attempt.handle_join();
+        if self.join_queue.admit(channel, record.join_failure.is_some()) {
+            self.actions.push_back(SessionAction::RequestPayload { channel, join: record.joins });
+        } else {
+            self.timers.cancel(&mut record.overdue);
+        }
+    }
+
+    /// Starts the joins whose turn has come, each with its full timeout.
+    pub(super) fn start_queued_joins(&mut self, now: Instant) {
+        while self.is_open()
+            && let Some(channel) = self.join_queue.take_due(now)
+        {
+            let Some(record) = self.channels.get_mut(&channel) else { continue };
+            if record.state == ChannelState::Joining {
+                record.overdue = self.timers.set_timeout(now, record.timeout, Deadline::JoinOverdue(channel));
+            }
             self.actions.push_back(SessionAction::RequestPayload { channel, join: record.joins });
         }
     }

@@ -38,7 +38,7 @@ impl<A> ProtocolSession<A> {
             self.topics.remove(&record.topic);
         }
         if !is_known_to_server && !has_pushes_to_send {
-            return self.close(channel);
+            return self.close(channel, now);
         }
         self.refs += 1;
         let message_ref = self.refs;
@@ -65,10 +65,10 @@ impl<A> ProtocolSession<A> {
 
     /// Closes the channels that have left and still wait to send their pushes, which fail. Call this when the next
     /// connection may be another user's.
-    pub(super) fn close_left_channels(&mut self) {
+    pub(super) fn close_left_channels(&mut self, now: Instant) {
         let left = self.channels.iter().filter(|(_, record)| record.unsent_leave.is_some());
         for channel in Vec::from_iter(left.map(|(channel, _)| *channel)) {
-            self.close(channel);
+            self.close(channel, now);
         }
     }
 

@@ -2,8 +2,8 @@
 //! random numbers come from a seed. This folder does no IO.
 //!
 //! - **A ref belongs to one message**, from the command until the reply, the timeout or the loss of the connection.
-//! - **A join is sent only while the connection is open.** It is never queued, because its payload could be outdated by
-//!   then.
+//! - **A join is sent only while the connection is open.** Its payload is requested only when the join can be
+//!   sent, because it could otherwise be outdated.
 //! - **A channel is errored only if the server does not have it, or the client has sent a leave for it.** Otherwise the
 //!   server would keep a channel that the client has forgotten.
 //! - **Everything that waits has a limit**, and its wait ends at a deadline or when the connection opens or ends.
@@ -17,6 +17,7 @@ mod demand;
 mod fallback;
 mod history;
 mod join_attempt;
+mod join_queue;
 mod joining;
 mod leaving;
 mod login;
@@ -25,6 +26,7 @@ mod probe;
 mod pushing;
 mod refusal;
 mod renewal;
+mod revocation;
 mod rights;
 #[cfg(test)]
 mod tests;
@@ -45,10 +47,13 @@ use self::cursor::HistoryCursor;
 use self::demand::Demand;
 pub(crate) use self::fallback::Fallback;
 pub use self::fallback::FallbackMemory;
+use self::join_queue::JoinQueue;
 use self::login::Login;
 pub(crate) use self::probe::Hint;
 use self::probe::Probe;
+pub(crate) use self::refusal::RefusalKind;
 use self::renewal::Renewal;
+use self::revocation::Revocation;
 pub(crate) use self::rights::ChannelRenewal;
 use self::rights::ChannelRights;
 use self::timers::{DeadlineKey, Timers};
@@ -123,6 +128,8 @@ pub(crate) enum SessionAction<A> {
         at: Box<str>,
         state: Option<HistoryState>,
     },
+    /// The server has ended a channel that the application still wants, for this reason. `Closed` follows.
+    Dismissed(ChannelId, Payload),
     Closed(ChannelId),
 }
 
@@ -195,6 +202,7 @@ pub(crate) struct ProtocolSession<A> {
     channels: BTreeMap<ChannelId, ChannelRecord<A>>,
     /// The channel that receives the events of a topic: the one that joined last.
     topics: BTreeMap<Topic, ChannelId>,
+    join_queue: JoinQueue,
     /// Messages that wait for a reply or to be sent, by ref.
     messages: BTreeMap<u64, PendingMessage<A>>,
     timers: Timers<Deadline>,
@@ -269,6 +277,8 @@ struct ChannelRecord<A> {
     /// The position in the topic's history, unless the application has turned that off.
     cursor: Option<HistoryCursor>,
     rights: ChannelRights,
+    /// Set from a revocation of the topic until the next successful join.
+    revocation: Option<Revocation>,
 }
 
 /// A message that waits for its reply.
@@ -349,6 +359,7 @@ impl<A> ProtocolSession<A> {
             has_received_in_trial: false,
             channels: BTreeMap::new(),
             topics: BTreeMap::new(),
+            join_queue: JoinQueue::default(),
             messages: BTreeMap::new(),
             actions: VecDeque::new(),
             state_changes: Vec::new(),
@@ -372,7 +383,8 @@ impl<A> ProtocolSession<A> {
 
     /// When to call [`handle_due`](Self::handle_due) next.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        self.timers.next()
+        let next_join = if self.is_open() { self.join_queue.next_deadline() } else { None };
+        [self.timers.next(), next_join].into_iter().flatten().min()
     }
 
     pub(crate) fn handle_due(&mut self, now: Instant) {
@@ -392,6 +404,7 @@ impl<A> ProtocolSession<A> {
                 Deadline::Overdue(message_ref) => self.handle_overdue(message_ref, now),
             }
         }
+        self.start_queued_joins(now);
     }
 
     /// Handles a received message. Returns the channel whose listeners must get it, or `None` if the session has
@@ -404,7 +417,7 @@ impl<A> ProtocolSession<A> {
         match &*incoming.event {
             events::CLOSE => {
                 if let Some(channel) = self.channel_ended_by(incoming) {
-                    self.close(channel);
+                    self.handle_channel_close(channel, incoming, now);
                 }
                 None
             }
@@ -454,15 +467,6 @@ impl<A> ProtocolSession<A> {
         Some(*channel)
     }
 
-    /// Returns the channel that this message closes, unless the application is leaving it.
-    pub(crate) fn channel_dismissed_by(&self, incoming: &Incoming<'_>) -> Option<ChannelId> {
-        if incoming.event != events::CLOSE {
-            return None;
-        }
-        let channel = self.channel_ended_by(incoming)?;
-        (self.channels.get(&channel)?.state != ChannelState::Leaving).then_some(channel)
-    }
-
     /// Returns the ref of the channel's current join.
     pub(crate) fn join_ref(&self, channel: ChannelId) -> Option<u64> {
         self.channels.get(&channel)?.join_ref
@@ -505,6 +509,7 @@ impl<A> ProtocolSession<A> {
             && record.state != state
         {
             record.state = state;
+            self.join_queue.handle_state(channel, state);
             self.state_changes.push((channel, state));
         }
     }

@@ -188,7 +188,7 @@ impl<A> ProtocolSession<A> {
             }
             (Purpose::Push(to) | Purpose::Ping(to), _) => self.actions.push_back(SessionAction::Answer(to, answer)),
             (Purpose::Join, Some(channel)) => self.handle_join_reply(channel, answer, now),
-            (Purpose::Leave, Some(channel)) => self.close(channel),
+            (Purpose::Leave, Some(channel)) => self.close(channel, now),
             (Purpose::Heartbeat, _) => {
                 self.resume_probes();
                 self.await_heartbeat(now);

@@ -7,8 +7,31 @@ use serde_json::Value;
 use crate::error::PushError;
 use crate::retry_after;
 
+/// The server's own reasons for refusing a join that say nothing about its tokens. After `revoked`, the server also
+/// closes the channel, which counts as a new revocation.
+const TEMPORARY_REASONS: &[&str] = &[
+    "busy",
+    "closed",
+    "internal error",
+    "join crashed",
+    "join timeout",
+    "no answer",
+    "not ready",
+    "not saved",
+    "rate_limited",
+    "revoked",
+    "room busy",
+    "room crashed",
+    "room unavailable",
+    "token_expired",
+    "too many channels joined",
+    "too many presences",
+    "too many rooms",
+    "unavailable",
+];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RefusalKind {
+pub(crate) enum RefusalKind {
     /// No token gives the right to join.
     NoRight,
     /// The join lacks the right, because its own token is revoked.
@@ -26,7 +49,7 @@ pub(super) enum RefusalKind {
 }
 
 impl RefusalKind {
-    pub(super) fn of(error: &PushError) -> Self {
+    pub(crate) fn of(error: &PushError) -> Self {
         let response = error.response().and_then(|response| response.parse().ok());
         Self::read(&response.unwrap_or_default())
     }
@@ -55,6 +78,12 @@ impl RefusalKind {
 pub(super) fn temporary_delay(error: &PushError) -> Option<Duration> {
     let has_check_failed = matches!(error.reason().as_deref(), Some("reauth timeout" | "reauth crashed"));
     retry_after::of_refusal(error).or(has_check_failed.then_some(Duration::ZERO))
+}
+
+/// Whether a join that has failed with `error` may succeed later with the same tokens.
+pub(super) fn is_temporary_for_join(error: &PushError) -> bool {
+    let has_temporary_reason = error.reason().is_some_and(|reason| TEMPORARY_REASONS.contains(&reason.as_str()));
+    has_temporary_reason || error.response().is_none() || retry_after::of_refusal(error).is_some()
 }
 
 #[cfg(test)]

@@ -2,8 +2,8 @@
 //! A token is *fresh* if the application was told to skip its cache for it. Each such request begins a new, numbered
 //! *round*. To *expire* a token is to make the next request skip the cache. `token.rs` has the details.
 //!
-//! A renewal begins when the server asks, when a join lacks a right, and when the application wants it. Requests that
-//! come together share one renewal, because a server checks only one at a time.
+//! A renewal begins when the server asks, when a join lacks a right or is revoked, and when the application wants it.
+//! Requests that come together share one renewal, because a server checks only one at a time.
 //! A connection cannot change its user, so the credentials of another user lead to a new connection.
 //!
 //! | State      | `renewal` | The session waits for       | The wait ends in      |
@@ -19,10 +19,11 @@ use wingbeat_phoenix::{Incoming, Payload, events};
 use wingbeat_websocket::CloseCode;
 
 use super::refusal::RefusalKind;
+use super::revocation::Revocation;
 use super::rights::SentToken;
 use super::timers::DeadlineKey;
 use super::token::{Phase, TokenCall, TokenFault};
-use super::{Deadline, ProtocolSession, Purpose, SessionAction};
+use super::{ChannelRecord, Deadline, ProtocolSession, Purpose, SessionAction};
 use crate::error::{PushError, SocketError};
 use crate::system::Instant;
 
@@ -51,7 +52,7 @@ pub(super) struct Renewal<A> {
 /// Who waits for a renewal.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum RenewalMotive {
-    /// Channels whose joins were refused, and no call of `Socket::reauth`.
+    /// Channels whose joins were refused or revoked, and no call of `Socket::reauth`.
     RefusedJoins,
     /// A call of `Socket::reauth`, or nobody, as when the server has asked for the renewal.
     Other,
@@ -61,7 +62,7 @@ impl<A> ProtocolSession<A> {
     /// Renews all tokens for `Socket::reauth`.
     pub(crate) fn renew(&mut self, caller: A, now: Instant) {
         if !self.is_open() || self.pending_close.is_some() {
-            self.close_left_channels();
+            self.close_left_channels(now);
         }
         self.begin_demand();
         self.expire_tokens();
@@ -189,15 +190,20 @@ impl<A> ProtocolSession<A> {
             return self.request_credentials(now);
         }
 
+        let is_fresh = self.token.is_fresh();
         self.record_token_result(answer, motive, now);
         self.answer_callers(answer);
         self.schedule_renewal(answer, now);
         self.resume_channels(answer.is_ok(), motive, now);
+        self.resume_revoked(answer, is_fresh, now);
     }
 
     fn renewal_motive(&self) -> RenewalMotive {
         let runs_without_callers = self.renewal.as_ref().is_some_and(|renewal| renewal.callers.is_empty());
-        if runs_without_callers && self.channels.values().any(|record| record.rights.attempt.awaits_socket()) {
+        let awaits_socket = |record: &ChannelRecord<A>| {
+            record.rights.attempt.awaits_socket() || record.revocation.as_ref().is_some_and(Revocation::awaits_socket)
+        };
+        if runs_without_callers && self.channels.values().any(awaits_socket) {
             RenewalMotive::RefusedJoins
         } else {
             RenewalMotive::Other

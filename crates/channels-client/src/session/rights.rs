@@ -68,8 +68,7 @@ impl ChannelRights {
             RefusalKind::InvalidToken => {
                 self.token.handle_refusal(TokenFault::Invalid, now);
             }
-            RefusalKind::TooManyChannels => self.token.handle_failure(now),
-            RefusalKind::OtherUser | RefusalKind::Other => {}
+            RefusalKind::TooManyChannels | RefusalKind::OtherUser | RefusalKind::Other => {}
         }
     }
 }
@@ -172,6 +171,9 @@ impl<A> ProtocolSession<A> {
     /// Holds the error of a join back and renews the socket, if that may help. Otherwise the join fails.
     fn handle_join_error(&mut self, channel: ChannelId, error: PushError, now: Instant) {
         let Some(record) = self.channels.get_mut(&channel) else { return };
+        if record.revocation.is_some() {
+            return self.handle_revoked_join_error(channel, error, now);
+        }
         let rights = &mut record.rights;
         let kind = RefusalKind::of(&error);
         rights.handle_refused(kind, now);
@@ -199,7 +201,8 @@ impl<A> ProtocolSession<A> {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         let ChannelRights { token, attempt, .. } = &mut record.rights;
         let needs_fresh_token = token.phase == Phase::Stale || token.backoff.is_some();
-        let must_fetch = is_renewed && ends_pause && needs_fresh_token;
+        // A revoked channel plans its own attempts.
+        let must_fetch = is_renewed && ends_pause && needs_fresh_token && record.revocation.is_none();
         match (record.state, attempt.take_refusal()) {
             (ChannelState::Joining, Some(_)) if is_renewed => self.begin_join(channel, now),
             (ChannelState::Joining, Some(error)) => self.handle_join_answer(channel, Err(error), now),

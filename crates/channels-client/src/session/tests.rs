@@ -88,8 +88,8 @@ impl TestClient {
     fn advance_clock(&mut self, time: Duration) {
         let end = self.now + time;
         while let Some(deadline) = self.session.next_deadline().filter(|deadline| *deadline <= end) {
-            self.now = deadline;
-            self.session.handle_due(deadline);
+            self.now = self.now.max(deadline);
+            self.session.handle_due(self.now);
             self.record_actions();
         }
         self.now = end;
@@ -122,7 +122,7 @@ impl TestClient {
                     format!("{channel} {state:?} at {at}")
                 }
                 SessionAction::HistoryMoved { channel, at, state: None } => format!("{channel} at {at}"),
-                SessionAction::Joined(..) | SessionAction::CancelCredentials => {
+                SessionAction::Joined(..) | SessionAction::Dismissed(..) | SessionAction::CancelCredentials => {
                     continue;
                 }
             };
