@@ -164,7 +164,7 @@ impl JoinSession {
                     // The server has closed the channel.
                     None => NextMove::Leave,
                 },
-                Some(status) = status.recv() => self.handle_status(status),
+                Some(status) = status.recv() => self.handle_status(status, channel),
                 Some(answered) = self.pending.join_next() => self.handle_answer(answered.ok())?,
                 input = self.console.next_or_end(has_space) => match input? {
                     Some(input) => self.handle_input(input, socket, channel)?,
@@ -222,7 +222,7 @@ impl JoinSession {
                         | StatusChange::Crashed
                         | StatusChange::Remark(_) => {}
                     }
-                    self.handle_status(status);
+                    self.handle_status(status, channel);
                     continue;
                 }
                 input = self.console.next(false) => match input? {
@@ -273,7 +273,7 @@ impl JoinSession {
         self.console.set_prompt(&presences::prompt(&present))
     }
 
-    fn handle_status(&mut self, status: StatusChange) -> NextMove {
+    fn handle_status(&mut self, status: StatusChange, channel: &Channel) -> NextMove {
         self.outcome.handle_status(&status);
         match status {
             StatusChange::Open | StatusChange::Joined if !self.is_verbose => {}
@@ -285,6 +285,13 @@ impl JoinSession {
             StatusChange::Remark(remark) => self.remark(&remark),
             StatusChange::Lost(failure) | StatusChange::ErrorClose(failure) => {
                 self.remark(&format!("{failure}; reconnecting"));
+            }
+            // The rejected join after a revocation is the last one.
+            StatusChange::JoinFailed { failure, .. } if channel.state() == ChannelState::Closed => {
+                // In a pipe, the command prints this failure when it exits.
+                if self.console.is_terminal() {
+                    self.remark(&failure.to_string());
+                }
             }
             StatusChange::JoinFailed { failure, .. } | StatusChange::ConnectFailed { failure, .. } => {
                 self.remark(&format!("{failure}; trying again"));

@@ -138,6 +138,25 @@ fn after_a_new_join_an_error_close_still_counts_but_a_restart_does_not() {
 }
 
 #[test]
+fn a_revoked_topic_is_joined_once_more_in_real_time() {
+    for (reply, status, said) in [("ok", 0, "joining the channel again"), ("error", 4, "refused the join")] {
+        let mut script = Script::start(&["--linger", "infinity", "--rejoin-timeout", "infinity"]);
+        drop(script.child.stdin.take());
+        let mut peer = script.accept("ok");
+        peer.send_text(r#"[null,null,"room:1","phx_close",{"reason":"revoked"}]"#);
+        answer(&mut peer, "phx_join", reply);
+        if reply == "ok" {
+            // A kick is final.
+            peer.send_text(r#"[null,null,"room:1","phx_close",{}]"#);
+        }
+        assert_eq!(peer.recv_close(), 1000);
+        let ended = script.assert_end(status, said);
+        assert!(ended.stderr.contains("revoked the tokens"), "{ended:?}");
+        assert!(!ended.stderr.contains("trying again"), "{ended:?}");
+    }
+}
+
+#[test]
 fn an_error_close_counts_during_the_join_and_during_the_leave() {
     for is_joined in [false, true] {
         let mut script = Script::start(&[]);

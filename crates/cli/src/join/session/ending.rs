@@ -82,7 +82,7 @@ impl JoinSession {
         status: &mut Receiver<StatusChange>,
     ) -> Result<(), Failure> {
         while let Ok(status) = status.try_recv() {
-            self.handle_status(status);
+            self.handle_status(status, channel);
         }
         let mut leaving = channel.leave();
         let mut has_left = false;
