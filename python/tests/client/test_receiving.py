@@ -173,7 +173,7 @@ async def test_the_rejoin_after_an_overflow_waits_for_replies_and_new_pushes_wai
 
 async def send_heartbeat(socket, topic):
     """Does not wait 30 s for a heartbeat. The reply to the push comes after the reply to the heartbeat."""
-    socket._connection.write(_connection._HEARTBEAT, None, "heartbeat")
+    socket._session.connection.write(_connection._HEARTBEAT, None, "heartbeat")
     await socket.push(topic, "after the heartbeat")
 
 

@@ -10,15 +10,18 @@ from ._backoff import Backoff
 from ._connection import Connection
 from ._history import Position
 from ._inbox import Inbox, Kind
+from ._join_queue import JoinQueue
 from ._pushes import Join, Pushes
-from ._wire import Incoming, Outgoing, field, new_ref
+from ._revocation import Revocation
+from ._token import Renewal
+from ._wire import TOO_MANY_CHANNELS, Incoming, Outgoing, field, new_ref
 
 logger = logging.getLogger("wingbeat.client")
 
 
 class State(enum.Enum):
     WAITING = enum.auto()
-    """Waits for a connection, or for the delay before the next join."""
+    """Waits for a connection, a delay, a fresh token, or its turn to join."""
     JOINING = enum.auto()
     JOINED = enum.auto()
     OVERFLOWED = enum.auto()
@@ -36,6 +39,15 @@ class JoinOptions:
     last: int
 
 
+@dataclass(frozen=True)
+class Session:
+    """What the channels of one connection share. A guest has no token, and so no renewal."""
+
+    connection: Connection
+    joins: JoinQueue
+    renewal: Renewal | None
+
+
 class Channel:
     def __init__(self, topic: str, options: JoinOptions, inbox: Inbox, pushes: Pushes) -> None:
         self.options = options
@@ -45,20 +57,22 @@ class Channel:
         self._pushes = pushes
         self._backoff = Backoff()
         self._state = State.WAITING
+        self._session: Session | None = None
         self._join: Join | None = None
+        self._is_refused = False
+        self._revocation: Revocation | None = None
         self._rejoin: asyncio.Task[None] | None = None
 
     @property
     def is_closed(self) -> bool:
         return self._state is State.CLOSED
 
-    def join(self, connection: Connection) -> None:
-        params = self.options.params
-        if self._position:
-            params = params | self._position.begin_join()
-        self._state = State.JOINING
-        self._join = Join(connection, new_ref())
-        connection.write(Outgoing(self._topic, "phx_join", params), self._join.ref, self._join.ref)
+    def join(self, session: Session) -> None:
+        self._session = session
+        if self._revocation:
+            self._rejoin = asyncio.create_task(self._join_with_fresh_token(session, self._revocation))
+        else:
+            self._enqueue(session)
 
     def push(self, message: Outgoing, timeout: float) -> asyncio.Future[Any]:
         can_send = self._state in (State.JOINED, State.OVERFLOWED)
@@ -66,58 +80,114 @@ class Channel:
 
     def leave(self) -> None:
         self._send_leave()
+        if self._session and not self._session.joins.is_surplus(self._topic):
+            self._session.joins.handle_vacancy()
         self.reset()
         self._pushes.fail_waiting(self._topic)
 
     def reset(self) -> None:
-        """Forgets the current join and the next one."""
+        """Forgets the connection, the current join and the next one."""
         if self._rejoin:
             self._rejoin.cancel()
+        if self._session:
+            self._session.joins.remove(self._topic)
+        self._session = None
         self._state = State.WAITING
         self._join = None
         self._rejoin = None
 
     def handle_message(self, message: Incoming, frame: str | bytes) -> None:
         join = self._join
-        if join is None or message.join_ref not in (None, join.ref):
+        session = self._session
+        if join is None or session is None or message.join_ref not in (None, join.ref):
             return
         if message.event == "phx_reply":
             if message.ref == join.ref:
                 self._inbox.offer(Kind.NOTICE, frame)
-                self._handle_join_reply(message, join)
+                self._handle_join_reply(message, join, session)
         elif message.event in ("phx_error", "phx_close"):
-            self._inbox.offer(Kind.NOTICE, frame)
-            self._handle_end(message, join)
+            self._handle_end(message, frame, join, session)
         elif self._state is State.JOINED:
-            self._handle_event(message, frame, join)
+            self._handle_event(message, frame, join, session)
 
     def handle_position(self, at: object) -> None:
         """Handles a position up to which the server has sent everything. A dropped event may lie before it."""
         if self._position and self._state is State.JOINED:
             self._position.move_to(at)
 
-    def _handle_join_reply(self, reply: Incoming, join: Join) -> None:
+    def _enqueue(self, session: Session) -> None:
+        session.joins.add(self._topic, lambda: self._send_join(session.connection), is_retry=self._is_refused)
+
+    def _send_join(self, connection: Connection) -> None:
+        params = self.options.params
+        if self._position:
+            params = params | self._position.begin_join()
+        self._state = State.JOINING
+        self._join = Join(connection, new_ref())
+        connection.write(Outgoing(self._topic, "phx_join", params), self._join.ref, self._join.ref)
+
+    def _handle_join_reply(self, reply: Incoming, join: Join, session: Session) -> None:
+        self._is_refused = not reply.is_ok
         if reply.is_ok:
             self._state = State.JOINED
+            self._revocation = None
+            session.joins.handle_joined(self._topic)
             if self._position:
                 self._position.accepted_joins += 1
             self._backoff.handle_success()
             self._pushes.send_waiting(self._topic, join)
+            return
+        logger.warning("the server has refused the join of %r: %r", self._topic, reply.reason)
+        if self._revocation and not self._revocation.handle_refusal(reply):
+            self._notify("phx_close", "revoked")
+            self._close()
         else:
-            logger.warning("the server has refused the join of %r: %r", self._topic, reply.reason)
-            self._join_later(join.connection, reply.retry_after)
+            self._retry_refused(reply, session)
 
-    def _handle_end(self, message: Incoming, join: Join) -> None:
+    def _retry_refused(self, reply: Incoming, session: Session) -> None:
+        joins = session.joins
+        if reply.reason == "revoked":
+            # The close that follows is for this join, which the channel is about to forget.
+            self._revocation = Revocation()
+        elif reply.reason == "rate_limited":
+            if reply.retry_after:
+                joins.handle_rate_limit(self._topic, reply.retry_after)
+        elif reply.reason != TOO_MANY_CHANNELS:
+            # This join may have held the place that another one was denied.
+            joins.handle_vacancy()
+        elif not joins.expects_room():
+            self._restart(session)
+            joins.add_surplus(self._topic, lambda: self._join_later(session))
+            return
+        self._join_later(session, reply.retry_after)
+
+    def _handle_end(self, message: Incoming, frame: str | bytes, join: Join, session: Session) -> None:
         self._pushes.fail_sent(join)
+        reason = field(message.payload, "reason")
         if message.event == "phx_error":
-            logger.warning("the channel of %r has failed: %r", self._topic, field(message.payload, "reason"))
-            self._join_later(join.connection)
+            logger.warning("the channel of %r has failed: %r", self._topic, reason)
+            self._inbox.offer(Kind.NOTICE, frame)
+            self._join_later(session)
+        elif reason == "revoked":
+            logger.warning("the server has revoked the token for %r, so the client tries a fresh one", self._topic)
+            # For the application, `phx_close` is final.
+            self._notify("phx_error", "revoked")
+            self._revocation = Revocation()
+            self._restart(session)
+            self.join(session)
         else:
-            logger.warning("the server has closed the channel of %r, so the client does not rejoin", self._topic)
-            self.reset()
-            self._state = State.CLOSED
+            self._inbox.offer(Kind.NOTICE, frame)
+            self._close()
 
-    def _handle_event(self, message: Incoming, frame: str | bytes, join: Join) -> None:
+    def _close(self) -> None:
+        logger.warning("the server has closed the channel of %r, so the client does not rejoin", self._topic)
+        self._join = None
+        self._state = State.CLOSED
+
+    def _notify(self, event: str, reason: str) -> None:
+        self._inbox.offer(Kind.NOTICE, Outgoing(self._topic, event, {"reason": reason}).encode(None, None))
+
+    def _handle_event(self, message: Incoming, frame: str | bytes, join: Join, session: Session) -> None:
         if message.event == "phx_history":
             self._handle_history(message, frame)
         elif self._position and self._position.is_sent and message.ref and not self._position.is_following:
@@ -126,10 +196,9 @@ class Channel:
             self.handle_position(message.ref)
         else:
             logger.warning("the queue is full, so the client drops the events of %r until it has space", self._topic)
-            notice = Outgoing(self._topic, "phx_error", {"reason": "overflow"})
-            self._inbox.offer(Kind.NOTICE, notice.encode(None, None))
+            self._notify("phx_error", "overflow")
             self._state = State.OVERFLOWED
-            self._rejoin = asyncio.create_task(self._recover(join))
+            self._rejoin = asyncio.create_task(self._recover(join, session))
 
     def _handle_history(self, message: Incoming, frame: str | bytes) -> None:
         if self._position is None:
@@ -145,21 +214,31 @@ class Channel:
                 self._topic,
             )
 
-    async def _recover(self, join: Join) -> None:
+    async def _recover(self, join: Join, session: Session) -> None:
         await self._inbox.wait_until_half_free()
         self._state = State.RECOVERING
         await self._pushes.wait_for_replies(join)
         # A refused join would not replace the old one, which would then stay on the server.
         self._send_leave()
-        self.join(join.connection)
+        self._join = None
+        self._enqueue(session)
 
-    def _join_later(self, connection: Connection, retry_after: float | None = None) -> None:
+    async def _join_with_fresh_token(self, session: Session, revocation: Revocation) -> None:
+        await revocation.wait_for_token(session.renewal)
+        self._enqueue(session)
+
+    def _join_later(self, session: Session, retry_after: float | None = None) -> None:
         async def join_after(seconds: float) -> None:
             await asyncio.sleep(seconds)
-            self.join(connection)
+            self.join(session)
 
-        self.reset()
+        self._restart(session)
         self._rejoin = asyncio.create_task(join_after(self._backoff.take_delay(retry_after)))
+
+    def _restart(self, session: Session) -> None:
+        """Forgets the current join, and stays with the connection."""
+        self.reset()
+        self._session = session
 
     def _send_leave(self) -> None:
         if self._join:

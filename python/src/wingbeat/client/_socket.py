@@ -10,9 +10,10 @@ from typing import Any, Self
 from .._arguments import text
 from .._secret import hides_arguments
 from ._backoff import Backoff
-from ._channel import Channel, JoinOptions
+from ._channel import Channel, JoinOptions, Session
 from ._connection import Address, Connection, Failure
 from ._inbox import Inbox, Kind
+from ._join_queue import JoinQueue
 from ._pushes import Pushes, refuse
 from ._token import Renewal, TokenFunction, fetch_token
 from ._wire import SOCKET_TOPIC, Incoming, Outgoing, decode, field
@@ -73,7 +74,7 @@ class Socket:
         self._inbox = Inbox()
         self._pushes = Pushes()
         self._channels: dict[str, Channel] = {}
-        self._connection: Connection | None = None
+        self._session: Session | None = None
         self._task: asyncio.Task[None] | None = None
 
     async def __aenter__(self) -> Self:
@@ -112,13 +113,16 @@ class Socket:
         This method returns immediately. Each reply arrives as a `phx_reply` message. Calling the method again with the
         same arguments does nothing.
 
+        If the connection has as many topics as the server allows, the join waits until you leave another topic.
+
         Args:
             topic: The topic's name.
             params: The join payload.
             history: By default, if the topic has history, each rejoin delivers the missed broadcasts, and a gap is
                 logged as a warning. With `True`, the loop receives `phx_history` messages instead, so you can handle
                 gaps yourself. With `False`, missed broadcasts are skipped.
-            last: How many recent broadcasts to receive on the first join and after a gap. This implies `history=True`.
+            last: How many recent broadcasts to receive on the first join, and on a rejoin that reports a gap. This
+                implies `history=True`.
         """
         if self._task and self._task.done():
             raise RuntimeError("the Socket is closed; create a new one")
@@ -128,8 +132,8 @@ class Socket:
                 raise ValueError(f"{topic!r} is already joined with other arguments; leave it first")
             return
         self._channels[topic] = Channel(topic, options, self._inbox, self._pushes)
-        if self._connection:
-            self._channels[topic].join(self._connection)
+        if self._session:
+            self._channels[topic].join(self._session)
 
     def leave(self, topic: str) -> None:
         """Leave a topic, if it's joined.
@@ -192,10 +196,10 @@ class Socket:
     async def _use(self, connection: Connection) -> None:
         """Joins the topics, and reads until the connection ends."""
         renewal = Renewal(connection, self._address)
-        self._connection = connection
+        self._session = Session(connection, JoinQueue(), renewal if self._token else None)
         try:
             for channel in self._channels.values():
-                channel.join(connection)
+                channel.join(self._session)
             async with asyncio.TaskGroup() as group:
                 tasks = [group.create_task(connection.send_heartbeats())]
                 if self._token:
@@ -205,7 +209,7 @@ class Socket:
                 for task in tasks:
                     task.cancel()
         finally:
-            self._connection = None
+            self._session = None
             self._pushes.fail_sent()
             for channel in self._channels.values():
                 channel.reset()

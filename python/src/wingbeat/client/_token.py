@@ -4,7 +4,9 @@ import asyncio
 import contextvars
 import inspect
 import logging
+import math
 import threading
+import time
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 
@@ -67,9 +69,22 @@ class Renewal:
         self._address = address
         self._is_requested = asyncio.Event()
         self._replies: dict[str | None, asyncio.Future[Incoming]] = {}
+        self._fetched_at = -math.inf
+        """When the latest renewal began to fetch its token."""
+        self._judged_at = -math.inf
+        """The same for the latest token that the server has accepted, or refused for good."""
+        self._has_verdict = asyncio.Event()
 
     def request(self) -> None:
         self._is_requested.set()
+
+    async def renew_after(self, moment: float) -> None:
+        """Waits for the verdict on a token that was fetched after this `time.monotonic()`. Callers share a renewal."""
+        if self._fetched_at < moment:
+            self.request()
+        while self._judged_at < moment:
+            self._has_verdict.clear()
+            await self._has_verdict.wait()
 
     def handle_reply(self, reply: Incoming) -> None:
         waiter = self._replies.pop(reply.ref, None)
@@ -82,14 +97,18 @@ class Renewal:
         while True:
             await self._is_requested.wait()
             self._is_requested.clear()
+            self._fetched_at = time.monotonic()
             reply = await self._send(await fetch_token(function))
-            if reply.is_ok:
-                logger.info("renewed the token")
-                backoff = Backoff()
-            elif field(reply.response, "other_user"):
+            if field(reply.response, "other_user") and not reply.is_ok:
                 # A connection cannot change its user, but the next one can.
                 await self._connection.close(reason="user changed")
                 return
+            if not reply.is_temporary:
+                self._judged_at = self._fetched_at
+                self._has_verdict.set()
+            if reply.is_ok:
+                logger.info("renewed the token")
+                backoff = Backoff()
             else:
                 logger.warning("the server has refused the new token: %r", reply.reason)
                 await asyncio.sleep(backoff.take_delay(reply.retry_after))

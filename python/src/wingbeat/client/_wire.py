@@ -23,6 +23,33 @@ _BINARY_FIELDS = {
 
 _MAX_BINARY_FIELD_BYTES = 255
 
+TOO_MANY_CHANNELS = "too many channels joined"
+
+# The reasons that say nothing about a token. After `revoked`, the server also closes the channel, which counts as a new
+# revocation.
+_TEMPORARY_REASONS = {
+    TOO_MANY_CHANNELS,
+    "busy",
+    "closed",
+    "internal error",
+    "join crashed",
+    "join timeout",
+    "no answer",
+    "not ready",
+    "not saved",
+    "rate_limited",
+    "reauth crashed",
+    "reauth timeout",
+    "revoked",
+    "room busy",
+    "room crashed",
+    "room unavailable",
+    "token_expired",
+    "too many presences",
+    "too many rooms",
+    "unavailable",
+}
+
 _refs = itertools.count(1)
 
 
@@ -65,6 +92,11 @@ class Incoming(NamedTuple):
         """The seconds for which this reply asks the client to wait."""
         millis = field(self.response, "retry_after_ms")
         return millis / 1000 if isinstance(millis, int) and 0 <= millis < 2**64 else None
+
+    @property
+    def is_temporary(self) -> bool:
+        """Whether the join or renewal that this reply refuses may succeed later with the same token."""
+        return self.retry_after is not None or self.reason in _TEMPORARY_REASONS
 
 
 def decode(frame: str | bytes) -> Incoming:
