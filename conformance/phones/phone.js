@@ -61,11 +61,16 @@ export class Phone {
     await this.until("stops", () => this.reports.includes("stopped", before));
   }
 
-  /** Checks that a stopped stream has made no further call, and that no thread, timer or socket keeps the app alive. */
-  async exit() {
+  /** Checks that no thread, timer or socket keeps the app alive. */
+  async ends() {
     const closed = once(this.#program.child, "close", { signal: AbortSignal.timeout(MAX_EXIT_MS) });
     this.#program.child.stdin.end();
     assert.deepEqual(await closed, [0, null]);
+  }
+
+  /** Checks that a stopped stream has made no further call, and has left nothing behind. */
+  async exit() {
+    await this.ends();
     // In Java, a call of the token function that has just begun may still report itself.
     assert.equal(this.reports.filter((type) => type !== "token").at(-1), "stopped");
   }

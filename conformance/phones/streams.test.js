@@ -280,6 +280,87 @@ const RETRIES = {
   },
 };
 
+const TEAM = { sub: "7", topics: { "team:1": ["join"] } };
+
+/** Joins the topics with a token that allows `team:1`. */
+async function joinTeam(t, phone, topics) {
+  const server = await serve(t, `${FLAGS} --history team:*`);
+  phone.token = () => sign(TEAM);
+  await phone.join(server, { topics });
+  await phone.until("joins all topics", () => phone.joins === topics.length);
+  return server;
+}
+
+async function expectEnd(phone) {
+  await phone.until("gives up", () => /removed the client from all topics/.test(phone.errors.at(-1)));
+  await phone.ends();
+}
+
+const REMOVALS = {
+  async "a revoked topic returns with one fresh token, and misses nothing"(t, phone) {
+    const server = await joinTeam(t, phone, ["news", "team:1"]);
+    await api(server, "revoke", { id: "7", topic: "team:1" });
+    await send(server, [1], { topic: "team:1" });
+    await phone.expect([1]);
+    assert.equal(phone.tokenCalls, 2);
+    assert.ok(phone.messages.some(({ event, payload }) => event === "phx_close" && payload.reason === "revoked"));
+  },
+
+  async "the only topic returns, even if the first fresh token is revoked, too"(t, phone) {
+    const server = await joinTeam(t, phone, ["team:1"]);
+    const old = sign(TEAM);
+    phone.token = (call) => (call === 2 ? old : sign(TEAM));
+    await api(server, "revoke", { id: "7", topic: "team:1" });
+    await send(server, [1], { topic: "team:1" });
+    await phone.expect([1]);
+    assert.equal(phone.tokenCalls, 3);
+  },
+
+  async "the stream goes on without a topic that the next token doesn't allow"(t, phone) {
+    const server = await joinTeam(t, phone, ["news", "team:1"]);
+    phone.token = () => sign({ sub: "7" });
+    await api(server, "revoke", { id: "7", topic: "team:1" });
+    await phone.until("is refused one topic", () => phone.joins === 4);
+    await send(server, [1]);
+    await phone.expect([1]);
+    assert.deepEqual([phone.tokenCalls, phone.errors.length], [2, 1]);
+  },
+
+  async "a fixed token is given up for a revoked topic"(t, phone) {
+    const server = await joinTeam(t, phone, ["news", "team:1"]);
+    const fixed = sign(TEAM);
+    phone.token = () => fixed;
+    await api(server, "revoke", { id: "7", topic: "team:1" });
+    const refusals = () => phone.messages.filter(({ payload }) => payload.status === "error").length;
+    await phone.until("is refused three times", () => refusals() === 3);
+    await send(server, [1]);
+    await phone.expect([1]);
+    assert.deepEqual([phone.tokenCalls, phone.errors.length], [4, 3]);
+  },
+
+  async "a fixed token ends the stream if its only topic is revoked"(t, phone) {
+    const server = await joinTeam(t, phone, ["team:1"]);
+    const fixed = sign(TEAM);
+    phone.token = () => fixed;
+    await api(server, "revoke", { id: "7", topic: "team:1" });
+    await expectEnd(phone);
+    assert.equal(phone.tokenCalls, 4);
+  },
+
+  async "a kick is final, and the last one ends the stream"(t, phone) {
+    const { server, proxy } = await serveBehindProxy(t);
+    await phone.join(proxy, { topics: ["news:a", "news:b"] });
+    await phone.until("joins both topics", () => phone.joins === 2);
+    await api(server, "kick", { id: "7", topic: "news:a" });
+    await phone.until("is kicked", () => phone.messages.some(({ event }) => event === "phx_close"));
+    proxy.cut();
+    await phone.until("joins again", () => phone.joins >= 3);
+    await api(server, "kick", { id: "7", topic: "news:b" });
+    await expectEnd(phone);
+    assert.equal(phone.joins, 3);
+  },
+};
+
 const STOPS = {
   async "a stop in a callback ends the delivery, and a new process resumes there"(t, phone, { command }) {
     const server = await serve(t, FLAGS);
@@ -371,7 +452,7 @@ for (const { name, build, skip } of PLATFORMS) {
     before(async () => {
       command = await build();
     });
-    for (const [rule, scenario] of Object.entries({ ...SILENCES, ...MESSAGES, ...RETRIES, ...STOPS })) {
+    for (const [rule, scenario] of Object.entries({ ...SILENCES, ...MESSAGES, ...RETRIES, ...REMOVALS, ...STOPS })) {
       test(rule, limit, (t) => scenario(t, new Phone(t, command), { name, command }));
     }
   });

@@ -9,7 +9,7 @@ import okhttp3.*;
 import okio.BufferedSource;
 import org.json.*;
 
-/** Follows topics over server-sent events and keeps reconnecting until you stop it. */
+/** Follows topics over server-sent events and keeps reconnecting until you stop it or it loses them all. */
 public final class WingbeatStream {
   public interface Listener {
     /** The payload is a JSONObject, or a base64 String for a binary message. */
@@ -22,11 +22,14 @@ public final class WingbeatStream {
     void onError(Exception error);
   }
 
+  private static final String REMOVED = "the server has removed the client from all topics";
   private static final int MAX_SILENCE_SECONDS = 35; // two missed keep-alives
   private static final int MAX_LINE_BYTES = 16 << 20;
   private static final long MIN_BACKOFF_MS = 1_000;
   private static final long MAX_BACKOFF_MS = 16_000;
   private static final long MAX_RETRY_MS = 3_600_000;
+  private static final long REVOKED_MS = 1_100; // A revocation also covers tokens from the rest of its second.
+  private static final int MAX_FRESH_TOKENS = 3; // A second revocation may hit the first of them.
 
   // Don't pool idle connections, because they may be dead by the next attempt.
   private final OkHttpClient client = new OkHttpClient.Builder()
@@ -45,6 +48,10 @@ public final class WingbeatStream {
   private Call call;
   private long backoffMs = MIN_BACKOFF_MS;
   private long retryMs;
+  private String revokedTopic; // set until the server has judged a fresh token for it
+  private int freshTokens;
+  private boolean mustReconnect;
+  private boolean isRemoved;
 
   /** Connects immediately. fetchToken is allowed to block. The listener runs on the executor. */
   public WingbeatStream(String url, List<String> topics, String lastId,
@@ -73,6 +80,7 @@ public final class WingbeatStream {
     try {
       while (true) {
         connect();
+        if (isRemoved) stop();
         if (threads.isShutdown()) return;
         Thread.sleep(retryMs);
       }
@@ -84,9 +92,12 @@ public final class WingbeatStream {
   private void connect() throws InterruptedException {
     retryMs = (long) (backoffMs * (1 + Math.random()));
     backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS);
+    mustReconnect = false;
     try (Response response = newCall(token()).execute()) {
       int status = response.code();
       if (status == 401 || status == 403) token = null;
+      if (status == 403 && revokedTopic != null && ++freshTokens > MAX_FRESH_TOKENS) isRemoved = true;
+      if (isRemoved) throw new IOException(REMOVED);
       if (status != 200) throw new IOException("expected the status 200, got " + status);
       read(response.body().source());
     } catch (Exception error) {
@@ -130,6 +141,8 @@ public final class WingbeatStream {
         for (String topic : topics) deliver(() -> listener.onGap(topic));
       }
       deliver(() -> handle(id, data));
+      if (isRemoved) throw new IOException(REMOVED);
+      if (mustReconnect) throw new IOException("the server has revoked the token for a topic");
       fields.clear();
     }
     throw new IOException("the server has ended the stream");
@@ -145,8 +158,29 @@ public final class WingbeatStream {
     boolean isRefusal = event.equals("phx_reply")
         && message.getJSONObject("payload").optString("status").equals("error");
     if (isRefusal || event.equals("phx_close") || event.equals("phx_error")) token = null;
+    if (event.equals("phx_close")) handleClose(topic, message.getJSONObject("payload").optString("reason"));
+    if (event.equals("phx_reply") && topic.equals(revokedTopic)) {
+      JSONObject response = message.getJSONObject("payload").optJSONObject("response");
+      boolean isStale = isRefusal && response != null && response.has("stale");
+      if (isStale && ++freshTokens <= MAX_FRESH_TOKENS) reconnectAfterRevocation();
+      else revokedTopic = null;
+    }
     if (!event.equals("phx_history")) listener.onMessage(topic, event, message.get("payload"));
     else if (message.getJSONObject("payload").optString("state").equals("gap")) listener.onGap(topic);
+  }
+
+  private void handleClose(String topic, String reason) {
+    if (reason.equals("kicked") && topics.remove(topic)) isRemoved = topics.isEmpty();
+    if (!reason.equals("revoked")) return;
+    revokedTopic = topic;
+    freshTokens = 1;
+    reconnectAfterRevocation();
+  }
+
+  /** A stream can't change its token, so only a new connection can bring the topic back. */
+  private void reconnectAfterRevocation() {
+    mustReconnect = true;
+    retryMs = REVOKED_MS + (long) (400 * Math.random());
   }
 
   private interface Callback {

@@ -8,9 +8,12 @@ const _maxEventBytes = 16 << 20;
 const _minBackoffMs = 1000;
 const _maxBackoffMs = 16000;
 const _maxRetryMs = 3600000;
+const _revokedMs = 1100; // A revocation also covers tokens from the rest of its second.
+const _maxFreshTokens = 3; // A second revocation may hit the first of them.
+const _removed = HttpException('the server has removed the client from all topics');
 final _field = RegExp(r'^(data|event|id|retry): ?');
 
-/// Follows topics over server-sent events and keeps reconnecting until you stop it.
+/// Follows topics over server-sent events and keeps reconnecting until you stop it or it loses them all.
 class WingbeatStream {
   WingbeatStream(
     this.url, {
@@ -44,6 +47,10 @@ class WingbeatStream {
   Timer? _timer; // the read timeout, or the delay before the next attempt
   int _backoffMs = _minBackoffMs;
   int _retryMs = 0;
+  String? _revokedTopic; // set until the server has judged a fresh token for it
+  int _freshTokens = 0;
+  bool _mustReconnect = false;
+  bool _isRemoved = false;
 
   /// Pass this ID to a new stream to resume after the last delivered message.
   String get lastId => _lastId;
@@ -60,6 +67,7 @@ class WingbeatStream {
     final client = _client = HttpClient();
     _retryMs = _backoffMs + Random().nextInt(_backoffMs);
     _backoffMs = min(2 * _backoffMs, _maxBackoffMs);
+    _mustReconnect = false;
     try {
       _expectInput();
       final token = _token ?? await fetchToken();
@@ -85,6 +93,8 @@ class WingbeatStream {
     final response = await request.close();
     final status = response.statusCode;
     if (status == 401 || status == 403) _token = null;
+    if (status == 403 && _revokedTopic != null && ++_freshTokens > _maxFreshTokens) _isRemoved = true;
+    if (_isRemoved) throw _removed;
     if (status != 200) throw HttpException('expected the status 200, got $status');
     return response;
   }
@@ -115,6 +125,8 @@ class WingbeatStream {
         }
       }
       _deliver(() => _handle(id, data));
+      if (_isRemoved) throw _removed;
+      if (_mustReconnect) throw const HttpException('the server has revoked the token for a topic');
       fields.clear();
       eventBytes = 0;
     }
@@ -127,8 +139,32 @@ class WingbeatStream {
     // The token may have expired or been revoked, so fetch a new one on the next attempt.
     final isRefusal = event == 'phx_reply' && (payload as Map)['status'] == 'error';
     if (isRefusal || event == 'phx_close' || event == 'phx_error') _token = null;
+    if (event == 'phx_close') _handleClose(topic, (payload as Map)['reason']);
+    if (event == 'phx_reply' && topic == _revokedTopic) {
+      final response = (payload as Map)['response'];
+      final isStale = isRefusal && response is Map && response.containsKey('stale');
+      if (isStale && ++_freshTokens <= _maxFreshTokens) {
+        _reconnectAfterRevocation();
+      } else {
+        _revokedTopic = null;
+      }
+    }
     if (event != 'phx_history') return onMessage(topic, event, payload);
     if (payload case {'state': 'gap'}) onGap(topic);
+  }
+
+  void _handleClose(String topic, Object? reason) {
+    if (reason == 'kicked' && _topics.remove(topic)) _isRemoved = _topics.isEmpty;
+    if (reason != 'revoked') return;
+    _revokedTopic = topic;
+    _freshTokens = 1;
+    _reconnectAfterRevocation();
+  }
+
+  /// A stream can't change its token, so only a new connection can bring the topic back.
+  void _reconnectAfterRevocation() {
+    _mustReconnect = true;
+    _retryMs = _revokedMs + Random().nextInt(400);
   }
 
   void _deliver(void Function() callback) {
@@ -146,7 +182,7 @@ class WingbeatStream {
 
   void _fail(Object error) {
     stop();
-    _timer = Timer(Duration(milliseconds: _retryMs), _connect);
+    if (!_isRemoved) _timer = Timer(Duration(milliseconds: _retryMs), _connect);
     onError(error);
   }
 }
