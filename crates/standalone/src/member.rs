@@ -12,6 +12,7 @@ use tracing::{Instrument as _, Level};
 use wingbeat::channels::hooks::{
     admit_relay, ask_for_credentials, has_expired_in, is_pattern, is_revoked_in, log_refused_renewal, name_in_log,
 };
+use wingbeat::channels::pubsub::{AdapterError, BroadcastError};
 use wingbeat::phoenix::hooks::{check_readable, shorten};
 use wingbeat::phoenix::{FromEvent, Name, PayloadCheck, PayloadError, PayloadRef, events};
 use wingbeat::prelude::*;
@@ -308,9 +309,16 @@ fn relay(push: &IncomingPush, cx: &Context<Member>) -> Result<(), Refusal> {
     let event = &push.event;
     let from = sub(cx);
     admit_relay(cx, CLIENT_EVENT, from.len() + event.len() + payload.get().len())?;
-    // The client gets only a general error. The cause stays in the log, because it may reveal how the server is set up.
     let sent = cx.try_broadcast_from(CLIENT_EVENT, RelayedPush { from, event, payload });
-    sent.map_err(|_| Refusal::reason("the push has not reached all members"))
+    sent.map_err(|error| refuse_relay(&error))
+}
+
+/// The client learns only whether a retry may help. The cause stays in the log, because it may reveal how the server is
+/// set up.
+fn refuse_relay(error: &BroadcastError) -> Refusal {
+    let is_too_large =
+        matches!(error, BroadcastError::TooLarge(_) | BroadcastError::Adapter(AdapterError::TooLarge(_)));
+    Refusal::with(json!({ "reason": "the push has not reached all members", "retry": !is_too_large }))
 }
 
 /// Returns the JSON of a push that may be relayed.
