@@ -172,3 +172,16 @@ test("a long delay for one topic, or one for another reason, doesn't hold up the
   mock.timers.tick(1000);
   assert.deepEqual(joinedTopics(), ["busy", "limited", "other"]);
 });
+
+test("a topic that is rejected while a left channel is still ending is retried without another leave", () => {
+  const socket = open();
+  const left = join(socket, "room:1").channel;
+  latest().reply();
+  left.leave();
+  latest().reply();
+  const { channel } = join(socket, "room:2");
+  latest().reply("error", TOO_MANY);
+  mock.timers.tick(1000);
+  latest().reply();
+  assert.equal(channel.state, "joined");
+});

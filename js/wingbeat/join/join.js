@@ -488,6 +488,7 @@ export class Join {
     this.attachment.handleJoined(this._history, response);
     if (this.presenceList.isOutdated(this.ref)) this._listDeadline.start(LIST_WITHIN_MS, () => this._checkList());
     this._leaveQueue();
+    this._context.queue.handleJoined(this.id);
     this._previous = undefined;
     this._repetition.reset();
     this._rejoinTimer.handleSuccess();
@@ -532,6 +533,7 @@ export class Join {
     this._hasFailed = true;
     if (refusalKind(response) === "too many channels" && this.state !== "leaving") {
       this._interrupt("errored");
+      if (queue.hasVacancy()) return this._retryLater();
       // The usual delay gives the server time to end the channel that was left.
       queue.addSurplus(this.id, () => this._retryLater());
       return;

@@ -21,6 +21,10 @@ export class JoinQueue {
   _running = new Map();
   /** @type {Map<symbol, () => void>} the joins that wait until the socket has fewer topics, and how to retry each */
   _surplus = new Map();
+  /** @type {Set<symbol>} the accepted joins */
+  _joined = new Set();
+  /** The most topics that the server has allowed at once on this connection. */
+  _mostJoined = 0;
   /** The time between two joins, or 0 while the queue sends freely. */
   _intervalMs = 0;
   /** When the next join is due, by `Date.now`. */
@@ -48,7 +52,19 @@ export class JoinQueue {
     this._retries.delete(id);
     this._running.delete(id);
     this._surplus.delete(id);
+    this._joined.delete(id);
     this._schedule();
+  }
+
+  /** Counts a join as accepted until `remove`. @param {symbol} id */
+  handleJoined(id) {
+    this._joined.add(id);
+    this._mostJoined = Math.max(this._mostJoined, this._joined.size);
+  }
+
+  /** Whether the server's limit is known to allow another topic. If it rejects one, a channel that was left is still ending. */
+  hasVacancy() {
+    return this._joined.size < this._mostJoined;
   }
 
   /** @param {symbol} id */
@@ -86,6 +102,7 @@ export class JoinQueue {
 
   /** Each connection has its own limits. */
   handleOpen() {
+    this._mostJoined = 0;
     this._intervalMs = 0;
   }
 

@@ -3463,6 +3463,7 @@ var Join = class {
 		this.attachment.handleJoined(this._history, response);
 		if (this.presenceList.isOutdated(this.ref)) this._listDeadline.start(LIST_WITHIN_MS, () => this._checkList());
 		this._leaveQueue();
+		this._context.queue.handleJoined(this.id);
 		this._previous = void 0;
 		this._repetition.reset();
 		this._rejoinTimer.handleSuccess();
@@ -3505,6 +3506,7 @@ var Join = class {
 		this._hasFailed = true;
 		if (refusalKind(response) === "too many channels" && this.state !== "leaving") {
 			this._interrupt("errored");
+			if (queue.hasVacancy()) return this._retryLater();
 			queue.addSurplus(this.id, () => this._retryLater());
 			return;
 		}
@@ -3543,6 +3545,8 @@ var JoinQueue = class {
 	_retries = new Map();
 	_running = new Map();
 	_surplus = new Map();
+	_joined = new Set();
+	_mostJoined = 0;
 	_intervalMs = 0;
 	_dueAt = 0;
 	_timer;
@@ -3558,7 +3562,15 @@ var JoinQueue = class {
 		this._retries.delete(id);
 		this._running.delete(id);
 		this._surplus.delete(id);
+		this._joined.delete(id);
 		this._schedule();
+	}
+	handleJoined(id) {
+		this._joined.add(id);
+		this._mostJoined = Math.max(this._mostJoined, this._joined.size);
+	}
+	hasVacancy() {
+		return this._joined.size < this._mostJoined;
 	}
 	isWaiting(id) {
 		return this._firstAttempts.has(id) || this._retries.has(id);
@@ -3583,6 +3595,7 @@ var JoinQueue = class {
 		this._dueAt = Date.now() + delay;
 	}
 	handleOpen() {
+		this._mostJoined = 0;
 		this._intervalMs = 0;
 	}
 	_hasWaiting() {

@@ -1,5 +1,7 @@
 export type Claims = import("./testing/rules.js").Claims;
+export type Permission = import("./testing/rules.js").Permission;
 /** @typedef {import("./testing/rules.js").Claims} Claims */
+/** @typedef {import("./testing/rules.js").Permission} Permission */
 /**
  * An in-memory server for a page's tests, which plays the standalone server, your backend and the other users.
  *
@@ -60,6 +62,16 @@ export declare class FakeServer {
      * @param {string} topic
      */
     gap(topic: string): void;
+    /**
+     * Changes a user's permissions in a topic, and revokes the user's tokens for it, as your backend does.
+     *
+     * The user's clients rejoin after a little more than a second, so use `joined` to wait for them. Without any
+     * permission, that join is rejected, and their channels close.
+     * @param {string | number} user
+     * @param {string} topic
+     * @param {Permission[]} [permissions] The permissions that the user's next token grants in the topic. Default: none.
+     */
+    revoke(user: string | number, topic: string, permissions?: Permission[]): void;
     /** Drops all connections. Clients can't connect again until `reconnect`. */
     disconnect(): void;
     /** Lets clients connect again. Clients reconnect from a timer, so use `joined` to wait for them. */

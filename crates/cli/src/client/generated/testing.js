@@ -163,7 +163,10 @@ function checkPatterns(patterns) {
 }
 function checkPermissions(topics) {
 	checkPatterns(Object.keys(topics));
-	for (const list of Object.values(topics)) if (!Array.isArray(list) || !list.every((name) => PERMISSIONS.includes(name))) throw new TypeError(`expected a list of permissions (${PERMISSIONS.join(", ")}), found ${JSON.stringify(list)}`);
+	for (const list of Object.values(topics)) checkPermissionList(list);
+}
+function checkPermissionList(list) {
+	if (!Array.isArray(list) || !list.every((name) => PERMISSIONS.includes(name))) throw new TypeError(`expected a list of permissions (${PERMISSIONS.join(", ")}), found ${JSON.stringify(list)}`);
 }
 function permissionsIn(topics, topic) {
 	if (RESERVED_TOPIC.test(topic)) return new Set();
@@ -204,7 +207,8 @@ var Session = class {
 		return {
 			sub: String(sub),
 			info,
-			topics
+			topics,
+			changedPermissions: new Map()
 		};
 	}
 	constructor(link, user, topicOf, pushes) {
@@ -235,9 +239,16 @@ var Session = class {
 	handleClose() {
 		for (const topic of [...this.#members.keys()]) this.#leave(topic);
 	}
-	#answerHeartbeat({ ref }) {
+	#answerHeartbeat({ ref, payload: question }) {
+		const history = Array.from(this.#members.keys(), (topic) => this.#topicOf(topic).history).find(Boolean);
+		const idle = this.#members.has(question?.topic) ? true : void 0;
+		const joins = question?.joins === true ? "plain" : void 0;
 		const payload = {
-			response: { at: Array.from(this.#members.keys(), (topic) => this.#topicOf(topic).history).find(Boolean)?.latest() },
+			response: {
+				at: history?.latest(),
+				idle,
+				joins
+			},
 			status: "ok"
 		};
 		this.#link.deliver(JSON.stringify([
@@ -250,7 +261,8 @@ var Session = class {
 	}
 	#join(message) {
 		const { joinRef, topic: name, payload } = message;
-		const permissions = permissionsIn(this.#user.topics, name);
+		const changed = this.#user.changedPermissions.get(name);
+		const permissions = permissionsIn(changed ? { [name]: changed } : this.#user.topics, name);
 		if (!permissions.has("join")) {
 			const reason = `missing the permission join in ${name}: none of the client's patterns matches`;
 			this.#reply(message, {
@@ -265,10 +277,13 @@ var Session = class {
 		const earlier = this.#members.get(name);
 		if (earlier) topic.push(earlier, "phx_handover", {});
 		this.#reply(message);
+		const deliver = (frame) => this.#link.deliver(frame);
 		const member = {
 			joinRef,
+			user: this.#user.sub,
 			permissions,
-			deliver: (frame) => this.#link.deliver(frame)
+			deliver,
+			revoke: () => this.#leave(name, "revoked")
 		};
 		const asksForHistory = topic.history && /[?&]phx_history=1(&|$)/.test(this.#link.url);
 		if (payload?.phx_history || asksForHistory) topic.catchUp(member, payload?.phx_history ?? {});
@@ -280,21 +295,21 @@ var Session = class {
 		topic.add(member);
 		if (permissions.has("watch")) topic.push(member, "presence_state", topic.presences());
 	}
-	#leave(topic) {
-		this.#closeChannel(topic);
+	#leave(topic, reason) {
+		this.#closeChannel(topic, reason);
 		this.#topicOf(topic).track(this, this.#user.sub, null);
 	}
-	#closeChannel(topic) {
+	#closeChannel(topic, reason) {
 		const member = this.#members.get(topic);
 		if (!member) return;
 		this.#members.delete(topic);
 		this.#topicOf(topic).remove(member);
 		member.deliver(JSON.stringify([
 			member.joinRef,
-			member.joinRef,
+			reason ? null : member.joinRef,
 			topic,
 			"phx_close",
-			{}
+			{ reason }
 		]));
 	}
 	#setState(member, topic, payload) {
@@ -386,6 +401,9 @@ var FakeTopic = class {
 	}
 	remove(member) {
 		this.#members.delete(member);
+	}
+	revoke(user) {
+		for (const member of this.#members) if (member.user === user) member.revoke();
 	}
 	push(member, event, payload) {
 		member.deliver(JSON.stringify([
@@ -479,6 +497,7 @@ var FakeServer = class {
 	#network = new Network();
 	#topics = new Map();
 	#pushes = [];
+	#users = [];
 	#counter = { latest: 0 };
 	#historyPatterns;
 	constructor({ history = [] } = {}) {
@@ -487,6 +506,7 @@ var FakeServer = class {
 	}
 	socketOptions(claims) {
 		const user = Session.userOf(claims);
+		this.#users.push(user);
 		const topicOf = (name) => this.#topic(name);
 		return {
 			transport: this.#network.transport((link) => new Session(link, user, topicOf, this.#pushes)),
@@ -515,6 +535,15 @@ var FakeServer = class {
 	}
 	gap(topic) {
 		this.#change(topic, (found) => found.loseHistory());
+	}
+	revoke(user, topic, permissions = []) {
+		checkPermissionList(permissions);
+		const revoked = this.#users.filter(({ sub }) => sub === String(user));
+		if (revoked.length === 0) throw new Error(`expected a user that was passed to socketOptions, found ${JSON.stringify(user)}`);
+		this.#change(topic, (found) => {
+			for (const { changedPermissions } of revoked) changedPermissions.set(topic, [...permissions]);
+			found.revoke(String(user));
+		});
 	}
 	disconnect() {
 		this.#network.cut();

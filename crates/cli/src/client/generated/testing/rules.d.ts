@@ -19,6 +19,8 @@ export declare function matches(pattern: string, topic: string): boolean;
 export declare function checkPatterns(patterns: unknown): void;
 /** @param {Record<string, Permission[]>} topics */
 export declare function checkPermissions(topics: Record<string, Permission[]>): void;
+/** @param {unknown} list */
+export declare function checkPermissionList(list: unknown): void;
 /**
  * Returns the permissions in a topic, with those that they include.
  * @param {Record<string, Permission[]>} topics

@@ -4,7 +4,14 @@ import type { FakeTopic } from "./topic.js";
 export type User = {
     sub: string;
     info: object;
+    /**
+     * the permissions by pattern
+     */
     topics: Record<string, Permission[]>;
+    /**
+     * by topic; after a revocation, they replace those of `topics`
+     */
+    changedPermissions: Map<string, Permission[]>;
 };
 export type RecordedPush = {
     topic: string;

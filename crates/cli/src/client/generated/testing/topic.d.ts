@@ -1,8 +1,13 @@
 import type { History } from "./history.js";
 export type Member = {
     joinRef: string | null;
+    user: string;
     permissions: Set<import("./rules.js").Permission>;
     deliver: (frame: string) => void;
+    /**
+     * ends the join
+     */
+    revoke: () => void;
 };
 export type HistoryRequest = {
     at?: string;
@@ -17,8 +22,10 @@ export type Meta = Record<string, any> & {
  * One join of a client.
  * @typedef {object} Member
  * @property {string | null} joinRef
+ * @property {string} user
  * @property {Set<import("./rules.js").Permission>} permissions
  * @property {(frame: string) => void} deliver
+ * @property {() => void} revoke ends the join
  */
 /** @typedef {{at?: string, self?: string, last?: number}} HistoryRequest */
 /** @typedef {Record<string, any> & {phx_ref: string}} Meta */
@@ -35,6 +42,8 @@ export declare class FakeTopic {
     add(member: Member): void;
     /** @param {Member} member */
     remove(member: Member): void;
+    /** @param {string} user */
+    revoke(user: string): void;
     /** Sends an event to one member. @param {Member} member @param {string} event @param {unknown} payload */
     push(member: Member, event: string, payload: unknown): void;
     /** @param {string} event @param {object} payload */
