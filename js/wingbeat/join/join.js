@@ -51,6 +51,8 @@ export class Join {
   _hasQueued = false;
   /** @type {Revocation | undefined} set from a revocation until the next accepted join */
   _revocation;
+  /** Identifies the tokens of the latest accepted join. Other tokens may have other permissions. */
+  _acceptedTokens = "";
   _listDeadline = new Deadline();
 
   /** @param {string} topic @param {Joins} joins @param {JoinContext} context */
@@ -484,9 +486,9 @@ export class Join {
     const announce = this.members.admit(response, this._previous?.isHandedOver ?? false);
     this.state = "joined";
     this._hasFailed = false;
+    this._expectList();
     this._revocation = undefined;
     this.attachment.handleJoined(this._history, response);
-    if (this.presenceList.isOutdated(this.ref)) this._listDeadline.start(LIST_WITHIN_MS, () => this._checkList());
     this._leaveQueue();
     this._context.queue.handleJoined(this.id);
     this._previous = undefined;
@@ -497,6 +499,14 @@ export class Join {
     this.presence.handleAccepted();
     for (const push of unanswered) push.giveUp();
     announce();
+  }
+
+  /** Called after an accepted join. If the user's permissions may have changed, checks later that a list has come. */
+  _expectList() {
+    const tokens = this._context.token.identify(this.payload?.token);
+    const mayHaveChanged = this._revocation || tokens !== this._acceptedTokens;
+    this._acceptedTokens = tokens;
+    if (mayHaveChanged && this.presenceList.isOutdated(this.ref)) this._listDeadline.start(LIST_WITHIN_MS, () => this._checkList());
   }
 
   /** Empties the presence list if the join has brought none, because the user has lost the permission to see it. */

@@ -29,7 +29,7 @@ export class Revocation {
   constructor(members, token, socketToken) {
     this.members = members;
     this._socketToken = socketToken;
-    this._revokedTokens = this._identify(token);
+    this._revokedTokens = socketToken.identify(token);
   }
 
   /** How many milliseconds the next attempt must wait. */
@@ -57,17 +57,12 @@ export class Revocation {
     const kind = refusalKind(response);
     if (kind === "other" || kind === "too many channels") return undefined;
     if (!this._isSocketFresh) return "needs newer token";
-    const tokens = this._identify(token);
+    const tokens = this._socketToken.identify(token);
     if (kind === "no right" || tokens === this._revokedTokens || this._staleTokens >= MAX_STALE_TOKENS) return "final";
     this._staleTokens += 1;
     this._revokedTokens = tokens;
     this._endsAt = Date.now() + WAIT_MS;
     return "needs newer token";
-  }
-
-  /** @param {unknown} token of a join */
-  _identify(token) {
-    return `${this._socketToken.latest} ${token}`;
   }
 }
 

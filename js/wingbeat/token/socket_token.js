@@ -48,7 +48,7 @@ const SHARED_FAILURE_MS = 5000;
 /** @internal */
 export class SocketToken {
   /** @type {unknown} the token that the application has returned last */
-  latest;
+  _latest;
   _state = new TokenState();
   _demands = new Demands();
   /** The latest connection's token: its number in `demands.js`, and whether there is none, as for a guest. */
@@ -89,6 +89,11 @@ export class SocketToken {
   /** Whether the server has accepted a fresh token in a renewal since this round. @param {number} round */
   wasRenewedSince(round) {
     return this._acceptedRound > round;
+  }
+
+  /** A text that changes with the socket's token, and with this token of a join. @param {unknown} joinToken */
+  identify(joinToken) {
+    return `${this._latest} ${joinToken}`;
   }
 
   isRenewing() {
@@ -165,7 +170,7 @@ export class SocketToken {
       const withToken = (/** @type {string | null | undefined} */ token) => {
         this._demands.cached = demand;
         if (!isCurrent()) return;
-        this.latest = token ?? params?.token;
+        this._latest = token ?? params?.token;
         if (round === this._state.round) this._state.handleFetched();
         then({ params: sendable(params), authToken: token ?? undefined, call: { round, skipCache, demand } });
       };

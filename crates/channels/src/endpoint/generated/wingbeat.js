@@ -3083,7 +3083,7 @@ var Revocation = class {
 	constructor(members, token, socketToken) {
 		this.members = members;
 		this._socketToken = socketToken;
-		this._revokedTokens = this._identify(token);
+		this._revokedTokens = socketToken.identify(token);
 	}
 	waitLeft() {
 		this._endsAt = Math.min(this._endsAt, Date.now() + WAIT_MS);
@@ -3099,15 +3099,12 @@ var Revocation = class {
 		const kind = refusalKind(response);
 		if (kind === "other" || kind === "too many channels") return void 0;
 		if (!this._isSocketFresh) return "needs newer token";
-		const tokens = this._identify(token);
+		const tokens = this._socketToken.identify(token);
 		if (kind === "no right" || tokens === this._revokedTokens || this._staleTokens >= MAX_STALE_TOKENS) return "final";
 		this._staleTokens += 1;
 		this._revokedTokens = tokens;
 		this._endsAt = Date.now() + WAIT_MS;
 		return "needs newer token";
-	}
-	_identify(token) {
-		return `${this._socketToken.latest} ${token}`;
 	}
 };
 function isDenial(error) {
@@ -3130,6 +3127,7 @@ var Join = class {
 	_hasFailed = false;
 	_hasQueued = false;
 	_revocation;
+	_acceptedTokens = "";
 	_listDeadline = new Deadline();
 	constructor(topic, joins, context) {
 		this.topic = topic;
@@ -3459,9 +3457,9 @@ var Join = class {
 		const announce = this.members.admit(response, this._previous?.isHandedOver ?? false);
 		this.state = "joined";
 		this._hasFailed = false;
+		this._expectList();
 		this._revocation = void 0;
 		this.attachment.handleJoined(this._history, response);
-		if (this.presenceList.isOutdated(this.ref)) this._listDeadline.start(LIST_WITHIN_MS, () => this._checkList());
 		this._leaveQueue();
 		this._context.queue.handleJoined(this.id);
 		this._previous = void 0;
@@ -3472,6 +3470,12 @@ var Join = class {
 		this.presence.handleAccepted();
 		for (const push of unanswered) push.giveUp();
 		announce();
+	}
+	_expectList() {
+		const tokens = this._context.token.identify(this.payload?.token);
+		const mayHaveChanged = this._revocation || tokens !== this._acceptedTokens;
+		this._acceptedTokens = tokens;
+		if (mayHaveChanged && this.presenceList.isOutdated(this.ref)) this._listDeadline.start(LIST_WITHIN_MS, () => this._checkList());
 	}
 	_checkList() {
 		const { ref, topic } = this;
@@ -3826,7 +3830,7 @@ var Demands = class {
 // js/wingbeat/token/socket_token.js
 const SHARED_FAILURE_MS = 5e3;
 var SocketToken = class {
-	latest;
+	_latest;
 	_state = new TokenState();
 	_demands = new Demands();
 	_connection = {
@@ -3857,6 +3861,9 @@ var SocketToken = class {
 	}
 	wasRenewedSince(round) {
 		return this._acceptedRound > round;
+	}
+	identify(joinToken) {
+		return `${this._latest} ${joinToken}`;
 	}
 	isRenewing() {
 		return this._waiters !== void 0;
@@ -3901,7 +3908,7 @@ var SocketToken = class {
 			const withToken = (token) => {
 				this._demands.cached = demand;
 				if (!isCurrent()) return;
-				this.latest = token ?? params?.token;
+				this._latest = token ?? params?.token;
 				if (round === this._state.round) this._state.handleFetched();
 				then({
 					params: sendable(params),
