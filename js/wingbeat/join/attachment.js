@@ -77,6 +77,7 @@ export class Attachment {
     members.attach(member, request, response);
     // What the server has yet to send for the join reaches this channel like all others.
     if (answer) tell("phx_history", { ...answer, state: "new", missed: 0, at: this.cursor.position() ?? answer.at });
+    member.cursor.isUnconfirmed = this.cursor.isUnconfirmed;
     if (!member.channel.reads("presence_state")) return;
     const { state, early = [] } = presenceList.copy(ref) ?? {};
     if (state) tell("presence_state", { ...state });

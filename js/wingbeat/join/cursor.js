@@ -22,6 +22,11 @@ const NONE = "none";
 
 /** @internal */
 export class Cursor {
+  /**
+   * Whether the position may belong to a log that is lost. A server accepts a position that is ahead of its own, and sends
+   * the gap only if it hasn't caught up a moment later. If the join ends before that, only the client can remember the doubt.
+   */
+  isUnconfirmed = false;
   /** @type {History | boolean | undefined} the channel's `history` option */
   _option;
   /** @type {string | undefined} */
@@ -124,12 +129,7 @@ export class Cursor {
     if (!request?.kind) {
       // This is a later gap. If a repeated join is on its way, that join has an outdated position.
       if (request) request.isOwnPosition = false;
-      if (answer.state === "gap" && this._last() > 0 && this.position()) {
-        // The channel loads when a further join has brought its last messages.
-        this._behind = "gap";
-        return answer;
-      }
-      return this._startAt(answer, answer.state, Infinity);
+      return answer.state === "gap" ? this._handleGap(answer) : this._startAt(answer, answer.state, Infinity);
     }
     this._request = undefined;
     if (this._behind === "gap") return request.endsGap ? this._startAt(answer, "gap", this._last()) : undefined;
@@ -139,10 +139,7 @@ export class Cursor {
     // The server calls a client without a position new, but after an interruption it may have missed messages.
     const hasMissed = this._at !== undefined || (request.kind === "rejoin" && answer.kept !== false);
     if (answer.state === "recovered" && request.isOwnPosition) return this._startAt(answer, "recovered", Infinity);
-    if (answer.state === "recovered" && this.position()) {
-      this._resume(answer);
-      return answer;
-    }
+    if (answer.state === "recovered" && this.position()) return this._resume(answer, false) ?? answer;
     return this._startAt(answer, hasMissed ? "gap" : "new", request.isOwn ? Infinity : this._last());
   }
 
@@ -154,6 +151,7 @@ export class Cursor {
   advance(position, isJoined) {
     // A message before the reply to a join was meant for an earlier join. The server repeats it if this one needs it.
     if (!isJoined || this.isBehind()) return false;
+    this.isUnconfirmed = false;
     if (!this._at && !this._option) return true;
     const replay = this._replay;
     if (!replay) {
@@ -172,6 +170,7 @@ export class Cursor {
     if (!this.position() || this._request || this.isBehind()) return;
     this._at = at;
     this._replay = undefined;
+    this.isUnconfirmed = false;
   }
 
   /**
@@ -188,16 +187,33 @@ export class Cursor {
     }
     const hasAll = isHandover && !this.isBehind() && !this._replay;
     if (!hasAll && isOwnPosition && answer.state === "gap") return this._startAt(answer, "gap", this._last());
-    if (hasAll || !isAfter(answer.at, position)) this._resume(answer);
-    else this._behind = "replay";
+    if (hasAll || !isAfter(answer.at, position)) return this._resume(answer, hasAll);
+    this._behind = "replay";
     return undefined;
   }
 
-  /** Keeps the position, and takes the replayed messages after it. @param {HistoryEvent} answer */
-  _resume({ self, missed = 0 }) {
+  /**
+   * Keeps the position, and takes the replayed messages after it. Returns a gap instead if the position is unconfirmed,
+   * and the server has checked only another one.
+   * @param {HistoryEvent} answer
+   * @param {boolean} hasAll whether the server has confirmed that the channel lacks nothing
+   */
+  _resume(answer, hasAll) {
+    if (this.isUnconfirmed && !hasAll && answer.at !== this._at) return this._handleGap(answer);
+    const { self, missed = 0 } = answer;
+    this.isUnconfirmed = !hasAll && mayBeAhead(answer);
     this._self = self ?? this._self;
     this._behind = undefined;
     this._replay = missed > 0 ? { left: missed, keeps: missed, after: this._at } : undefined;
+    return undefined;
+  }
+
+  /** Handles a gap that doesn't come with the channel's last messages. @param {HistoryEvent} answer @returns {HistoryEvent} */
+  _handleGap(answer) {
+    if (this._last() === 0 || !this.position()) return this._startAt(answer, "gap", 0);
+    // The channel loads when a further join has brought its last messages.
+    this._behind = "gap";
+    return { ...answer, state: "gap" };
   }
 
   /**
@@ -210,6 +226,7 @@ export class Cursor {
     const { at, self, missed = 0 } = answer;
     // Only a channel with an explicit option sends `none` back, and is then told of a gap at each rejoin.
     this._at = at === NONE && !this._option ? undefined : at;
+    this.isUnconfirmed = mayBeAhead(answer);
     this._self = self ?? this._self;
     this._behind = undefined;
     this._replay = missed > 0 ? { left: missed, keeps } : undefined;
@@ -246,6 +263,11 @@ export function widestRequest(cursors) {
     if (!widest || isEarlier) widest = request;
   }
   return last > 0 ? { ...widest, last } : widest;
+}
+
+/** Whether a server would also give this answer for a position that it hasn't reached. @param {HistoryEvent} answer */
+function mayBeAhead({ state, missed }) {
+  return state === "recovered" && !missed;
 }
 
 /** @param {string | undefined} at @returns {at is string} */
