@@ -69,6 +69,22 @@ test("joins that lack a right share one renewal, and report only the second repl
   assert.deepEqual(argumentsOf(authToken), ["", "true"]);
 });
 
+test("a channel that comes after a rejected join gets a fresh token, as it would alone", () => {
+  const authToken = mock.fn(() => "t");
+  const socket = connected({ authToken });
+  const first = socket.channel("a");
+  first.join().receive("error", () => {});
+  for (const status of ["error", "ok", "error"]) latest().reply(status, MISSING);
+  latest().sent.length = 0;
+
+  const second = socket.channel("a");
+  second.join();
+  for (const status of ["error", "ok", "ok"]) latest().reply(status, MISSING);
+  assert.deepEqual(latest().events, ["phx_join", "reauth", "phx_join"]);
+  assert.deepEqual([first.state, second.state], ["joined", "joined"]);
+  assert.deepEqual(argumentsOf(authToken), ["", "true", "true"]);
+});
+
 test("a refusal of Phoenix or a fixed token causes no renewal", () => {
   for (const { authToken, response } of [
     { authToken: () => "t", response: { reason: "no" } },

@@ -217,6 +217,7 @@ export class Join {
       this.members.add(member, Boolean(token));
       if (canShareRequest) member.handleRequest(this._history, this.canPush());
     }
+    if (this.state !== "joined") this.token.handleLatecomer();
     if (this.state === "errored" && !this._rejoinTimer.isWaiting()) this.rejoin();
     if (this._context.hasPlainJoins) this.attachment.schedule();
     this.handleProgress();

@@ -85,6 +85,14 @@ export class JoinToken {
     this._state.outdate();
   }
 
+  /**
+   * Called when another channel comes while the topic isn't joined. The user may have been granted the topic just now, so
+   * the next rejection leads to a fresh token, as it would for that channel alone.
+   */
+  handleLatecomer() {
+    this._socketRound = this._context.token.round;
+  }
+
   handleConnectionLoss() {
     this._state.handleInterruption();
   }
