@@ -51,6 +51,17 @@ test("a change in each frame stays below the server's rate, and the last one arr
   assert.equal(states().at(-1), 499);
 });
 
+test("a state that crosses a revocation causes no warning, and is sent after the next join", async () => {
+  const channel = joined(connected());
+  channel.setPresence("a");
+  await settled();
+  latest().say(channel.joinRef(), null, channel.topic, "phx_close", { reason: "revoked" });
+  await reply("error", { reason: "unmatched topic" });
+  mock.timers.tick(5000);
+  await reply();
+  assert.deepEqual([states(), warn.mock.callCount()], [["a", "a"], 0]);
+});
+
 test("a state is repeated after the rate limit, and any other rejection is logged", async () => {
   joined(connected()).setPresence("a");
   await reply("error", { reason: "rate_limited", retry_after_ms: 300 });

@@ -124,6 +124,8 @@ export class OwnPresence {
   _handleAnswer(json, doubts, { status, response }) {
     this._stage = "idle";
     if (status === "error" && response?.retry_after_ms >= 0) return this._sendAfter(Math.max(response.retry_after_ms, INTERVAL_MS));
+    // The push has crossed the end of the server's channel. The next join sends the state again.
+    if (status === "error" && response?.reason === "unmatched topic" && !this._join.canPush()) return;
     if (status === "ok") this._isSupported = true;
     if (status === "error") this._warn(response);
     // A server that doesn't know the event would also ignore its repetition. After a lost join, the next one repeats it.
