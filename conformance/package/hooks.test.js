@@ -362,6 +362,21 @@ function defineTests(lib) {
     assert.throws(() => hooks.at(-1).add({ text: "five" }), /expected a user and a topic/);
   });
 
+  test("a component that mounts opens the topic of a send queue again, after the server has closed it", async (t) => {
+    const { server, sockets, render } = openPage(t);
+    const hooks = [];
+    const first = h(Sender, { key: 1, hooks });
+    await render(first);
+    await run(async () => {
+      server.revoke("ann", "live:1");
+      await eventually("the channel closes", () => sockets.at(-1).channels.length === 0);
+    });
+    server.revoke("ann", "live:1", ["send"]);
+    await render([first, h(Sender, { key: 2, hooks })]);
+    await run(() => hooks.at(-1).add({ text: "back" }));
+    assert.deepEqual(server.pushes.map(({ payload }) => payload.text), ["back"]);
+  });
+
   test("push works while a component unmounts", async (t) => {
     const { server, render } = openPage(t);
     function Editor() {

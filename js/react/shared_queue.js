@@ -17,8 +17,10 @@ export const NOTHING = [];
 export class SharedQueue {
   /** @type {Map<Sender, (unsent: readonly Unsent[]) => void>} */
   #senders = new Map();
-  /** @type {{queue: SendQueue, leave: () => void} | undefined} exists while a component uses the queue */
-  #running;
+  /** @type {SendQueue | undefined} exists while a component uses the queue */
+  #queue;
+  /** @type {ReturnType<typeof join> | undefined} */
+  #joined;
   /** @type {any[]} the messages for the next start, which the storage may lack */
   #waiting = [];
   #session;
@@ -42,7 +44,9 @@ export class SharedQueue {
   /** Returns a function that unsubscribes. @param {Sender} sender @param {(unsent: readonly Unsent[]) => void} notify */
   subscribe(sender, notify) {
     this.#senders.set(sender, notify);
-    const { unsent } = this.#running?.queue ?? this.#start(sender);
+    // As with the other hooks, a component that mounts opens a topic again that the server has closed.
+    if (!this.#joined || this.#joined.channel.isClosed()) this.#join(sender);
+    const { unsent } = this.#queue ?? this.#start();
     notify(unsent);
     return () => {
       this.#senders.delete(sender);
@@ -52,20 +56,24 @@ export class SharedQueue {
 
   /** A child's effect may add a message before the effect of its parent has subscribed. @param {object} fields */
   add(fields) {
-    if (this.#running) this.#running.queue.add(fields);
+    if (this.#queue) this.#queue.add(fields);
     else this.#waiting.push(fields);
   }
 
   /** @param {string} id */
   remove(id) {
-    this.#running?.queue.remove(id);
+    this.#queue?.remove(id);
   }
 
   /** @param {Sender} first */
-  #start(first) {
+  #join(first) {
     // A failed join needs no report of its own, because it shows in the status of each message.
-    const { channel, leave } = join(this.#session, () => this.#senders.keys().next().value ?? first, () => {});
-    const queue = new SendQueue((message) => channel.push(this.#event, message), {
+    this.#joined = join(this.#session, () => this.#senders.keys().next().value ?? first, () => {});
+  }
+
+  #start() {
+    const channel = () => /** @type {ReturnType<typeof join>} */ (this.#joined).channel;
+    const queue = new SendQueue((message) => channel().push(this.#event, message), {
       storageKey: this.#key,
       onChange: (unsent) => {
         for (const notify of this.#senders.values()) notify(unsent);
@@ -74,17 +82,18 @@ export class SharedQueue {
         for (const sender of this.#senders.keys()) latest(sender)?.onSent?.(message, reply);
       },
     });
-    this.#running = { queue, leave };
+    this.#queue = queue;
     for (const fields of this.#waiting.splice(0)) queue.add(fields);
     return queue;
   }
 
   #stop() {
-    if (!this.#running) return;
-    const { queue, leave } = this.#running;
-    this.#running = undefined;
+    const queue = this.#queue;
+    if (!queue) return;
+    this.#queue = undefined;
     queue.stop();
-    leave();
+    this.#joined?.leave();
+    this.#joined = undefined;
     this.#waiting = queue.unsent.filter(({ status }) => status !== "rejected").map(({ message }) => message);
     if (this.#waiting.length === 0) this.#session.queues.delete(this.#key);
   }
