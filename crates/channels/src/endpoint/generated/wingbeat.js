@@ -881,6 +881,7 @@ function bytesFrom(message) {
 // js/wingbeat/join/cursor.js
 const NONE = "none";
 var Cursor = class {
+	isUnconfirmed = false;
 	_option;
 	_at;
 	_self;
@@ -945,25 +946,19 @@ var Cursor = class {
 		const request = this._request;
 		if (!request?.kind) {
 			if (request) request.isOwnPosition = false;
-			if (answer.state === "gap" && this._last() > 0 && this.position()) {
-				this._behind = "gap";
-				return answer;
-			}
-			return this._startAt(answer, answer.state, 1e400);
+			return answer.state === "gap" ? this._handleGap(answer) : this._startAt(answer, answer.state, 1e400);
 		}
 		this._request = void 0;
 		if (this._behind === "gap") return request.endsGap ? this._startAt(answer, "gap", this._last()) : void 0;
 		if (request.kind === "repeated" || request.kind === "handover") return this._continue(answer, request.kind === "handover", request.isOwnPosition);
 		const hasMissed = this._at !== void 0 || request.kind === "rejoin" && answer.kept !== false;
 		if (answer.state === "recovered" && request.isOwnPosition) return this._startAt(answer, "recovered", 1e400);
-		if (answer.state === "recovered" && this.position()) {
-			this._resume(answer);
-			return answer;
-		}
+		if (answer.state === "recovered" && this.position()) return this._resume(answer, false) ?? answer;
 		return this._startAt(answer, hasMissed ? "gap" : "new", request.isOwn ? 1e400 : this._last());
 	}
 	advance(position, isJoined) {
 		if (!isJoined || this.isBehind()) return false;
+		this.isUnconfirmed = false;
 		if (!this._at && !this._option) return true;
 		const replay = this._replay;
 		if (!replay) {
@@ -980,6 +975,7 @@ var Cursor = class {
 		if (!this.position() || this._request || this.isBehind()) return;
 		this._at = at;
 		this._replay = void 0;
+		this.isUnconfirmed = false;
 	}
 	_continue(answer, isHandover, isOwnPosition) {
 		const position = this.position();
@@ -989,10 +985,13 @@ var Cursor = class {
 		}
 		const hasAll = isHandover && !this.isBehind() && !this._replay;
 		if (!hasAll && isOwnPosition && answer.state === "gap") return this._startAt(answer, "gap", this._last());
-		if (hasAll || !isAfter(answer.at, position)) this._resume(answer);
-		else this._behind = "replay";
+		if (hasAll || !isAfter(answer.at, position)) return this._resume(answer, hasAll);
+		this._behind = "replay";
 	}
-	_resume({ self, missed = 0 }) {
+	_resume(answer, hasAll) {
+		if (this.isUnconfirmed && !hasAll && answer.at !== this._at) return this._handleGap(answer);
+		const { self, missed = 0 } = answer;
+		this.isUnconfirmed = !hasAll && mayBeAhead(answer);
 		this._self = self ?? this._self;
 		this._behind = void 0;
 		this._replay = missed > 0 ? {
@@ -1001,9 +1000,18 @@ var Cursor = class {
 			after: this._at
 		} : void 0;
 	}
+	_handleGap(answer) {
+		if (this._last() === 0 || !this.position()) return this._startAt(answer, "gap", 0);
+		this._behind = "gap";
+		return {
+			...answer,
+			state: "gap"
+		};
+	}
 	_startAt(answer, state, keeps) {
 		const { at, self, missed = 0 } = answer;
 		this._at = at === NONE && !this._option ? void 0 : at;
+		this.isUnconfirmed = mayBeAhead(answer);
 		this._self = self ?? this._self;
 		this._behind = void 0;
 		this._replay = missed > 0 ? {
@@ -1045,6 +1053,9 @@ function widestRequest(cursors) {
 		...widest,
 		last
 	} : widest;
+}
+function mayBeAhead({ state, missed }) {
+	return state === "recovered" && !missed;
 }
 function isPosition(at) {
 	return at !== void 0 && at !== NONE;
@@ -2296,6 +2307,9 @@ var JoinToken = class {
 	handleRevocation() {
 		this._state.outdate();
 	}
+	handleLatecomer() {
+		this._socketRound = this._context.token.round;
+	}
 	handleConnectionLoss() {
 		this._state.handleInterruption();
 	}
@@ -2451,6 +2465,7 @@ var Attachment = class {
 			missed: 0,
 			at: this.cursor.position() ?? answer.at
 		});
+		member.cursor.isUnconfirmed = this.cursor.isUnconfirmed;
 		if (!member.channel.reads("presence_state")) return;
 		const { state, early = [] } = presenceList.copy(ref) ?? {};
 		if (state) tell("presence_state", { ...state });
@@ -2879,6 +2894,7 @@ var OwnPresence = class {
 	_handleAnswer(json, doubts, { status, response }) {
 		this._stage = "idle";
 		if (status === "error" && response?.retry_after_ms >= 0) return this._sendAfter(Math.max(response.retry_after_ms, INTERVAL_MS$1));
+		if (status === "error" && response?.reason === "unmatched topic" && !this._join.canPush()) return;
 		if (status === "ok") this._isSupported = true;
 		if (status === "error") this._warn(response);
 		if (!(status === "timeout" && (this._isSupported || response?.reason === "no_reply")) && doubts === this._doubts) this._answered = json;
@@ -3242,6 +3258,7 @@ var Join = class {
 			this.members.add(member, Boolean(token));
 			if (canShareRequest) member.handleRequest(this._history, this.canPush());
 		}
+		if (this.state !== "joined") this.token.handleLatecomer();
 		if (this.state === "errored" && !this._rejoinTimer.isWaiting()) this.rejoin();
 		if (this._context.hasPlainJoins) this.attachment.schedule();
 		this.handleProgress();

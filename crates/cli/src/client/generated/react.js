@@ -267,7 +267,8 @@ function usePresence(topic, { state, params } = {}) {
 const NOTHING = [];
 var SharedQueue = class SharedQueue {
 	#senders = new Map();
-	#running;
+	#queue;
+	#joined;
 	#waiting = [];
 	#session;
 	#key;
@@ -288,7 +289,8 @@ var SharedQueue = class SharedQueue {
 	}
 	subscribe(sender, notify) {
 		this.#senders.set(sender, notify);
-		const { unsent } = this.#running?.queue ?? this.#start(sender);
+		if (!this.#joined || this.#joined.channel.isClosed()) this.#join(sender);
+		const { unsent } = this.#queue ?? this.#start();
 		notify(unsent);
 		return () => {
 			this.#senders.delete(sender);
@@ -296,15 +298,18 @@ var SharedQueue = class SharedQueue {
 		};
 	}
 	add(fields) {
-		if (this.#running) this.#running.queue.add(fields);
+		if (this.#queue) this.#queue.add(fields);
 		else this.#waiting.push(fields);
 	}
 	remove(id) {
-		this.#running?.queue.remove(id);
+		this.#queue?.remove(id);
 	}
-	#start(first) {
-		const { channel, leave } = join(this.#session, () => this.#senders.keys().next().value ?? first, () => {});
-		const queue = new SendQueue((message) => channel.push(this.#event, message), {
+	#join(first) {
+		this.#joined = join(this.#session, () => this.#senders.keys().next().value ?? first, () => {});
+	}
+	#start() {
+		const channel = () => this.#joined.channel;
+		const queue = new SendQueue((message) => channel().push(this.#event, message), {
 			storageKey: this.#key,
 			onChange: (unsent) => {
 				for (const notify of this.#senders.values()) notify(unsent);
@@ -313,19 +318,17 @@ var SharedQueue = class SharedQueue {
 				for (const sender of this.#senders.keys()) latest(sender)?.onSent?.(message, reply);
 			}
 		});
-		this.#running = {
-			queue,
-			leave
-		};
+		this.#queue = queue;
 		for (const fields of this.#waiting.splice(0)) queue.add(fields);
 		return queue;
 	}
 	#stop() {
-		if (!this.#running) return;
-		const { queue, leave } = this.#running;
-		this.#running = void 0;
+		const queue = this.#queue;
+		if (!queue) return;
+		this.#queue = void 0;
 		queue.stop();
-		leave();
+		this.#joined?.leave();
+		this.#joined = void 0;
 		this.#waiting = queue.unsent.filter(({ status }) => status !== "rejected").map(({ message }) => message);
 		if (this.#waiting.length === 0) this.#session.queues.delete(this.#key);
 	}
