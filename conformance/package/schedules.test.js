@@ -1,5 +1,6 @@
-// Seeded schedules that mount, hide and unmount components in StrictMode, cut the link and change the user. Each
-// component must get each message once and in order, or be told to load. At the end, no join and no timer may be left.
+// Seeded schedules that mount, hide and unmount components in StrictMode, cut the link, fail loads, revoke topics and
+// change the user. Each component must get each message once and in order, or be told to load. Once the disturbances end,
+// the page must recover within a minute, and then send only heartbeats. At the end, no join and no timer may be left.
 //
 // REACT_SCHEDULES sets the number of schedules for the fake server, and REACT_SEED the first seed.
 
@@ -20,6 +21,10 @@ const SCHEDULES = Number(process.env.REACT_SCHEDULES ?? 100);
 const STEPS = 80;
 const SLOTS = 5;
 const USERS = ["ann", "bob"];
+const MINUTE_MS = 60_000;
+/** How much time is skipped at once. It is less than the client waits for any reply. */
+const SKIP_MS = 500;
+const LOAD_ERROR = "the backend is down";
 
 /** The components of a page, and the checks of what they get. */
 function componentsOf({ useEffect, useMemo, usePresence, useState, useTopic }, world) {
@@ -27,7 +32,7 @@ function componentsOf({ useEffect, useMemo, usePresence, useState, useTopic }, w
 
   function Listener({ name, user, topic, last }) {
     // `known` is the latest message that the component has, from a load or from the topic.
-    const view = useMemo(() => ({ name, topic, loads: 0, known: 0, heard: 0 }), [name, topic]);
+    const view = useMemo(() => ({ name, topic, loads: 0, failures: 0, hasData: false, known: 0, heard: 0 }), [name, topic]);
     useEffect(() => {
       world.views.add(view);
       return () => void world.views.delete(view);
@@ -41,7 +46,12 @@ function componentsOf({ useEffect, useMemo, usePresence, useState, useTopic }, w
       view.known = world.sent[topic];
       // After a gap, the server sends the last messages again.
       if (last) view.heard = 0;
-      check(view.loads <= 1 + world.breaks, `${name} reloads more often than the link or the history has failed`);
+      check(view.loads <= 1 + world.breaks + view.failures, `${name} reloads more often than something has failed`);
+      // A component with `last` needs no backend.
+      view.hasData = Boolean(last) || !world.isBackendDown;
+      if (view.hasData) return undefined;
+      view.failures += 1;
+      return Promise.reject(new Error(LOAD_ERROR));
     };
     const note = (payload) => {
       const { n } = payload;
@@ -55,7 +65,11 @@ function componentsOf({ useEffect, useMemo, usePresence, useState, useTopic }, w
       setHeardBy(user);
     };
     const { error } = useTopic(topic, { history: last ? { last } : undefined, onLoad, on: { note } });
-    check(!error, `${name} has the error ${error?.reason}`);
+    // On the real server, a token from the second of a revocation is rejected.
+    check(!error || error.reason === "load_failed" || error.stale, `${name} has the error ${error?.reason}`);
+    useEffect(() => {
+      view.error = error;
+    });
   }
 
   function Viewer({ name, user, topic }) {
@@ -71,25 +85,46 @@ function componentsOf({ useEffect, useMemo, usePresence, useState, useTopic }, w
   return { Listener, Viewer };
 }
 
-/** Returns the stacks of the timers that code in `folder` has started, and that have neither run nor been cleared. */
-function trackTimers(t, folder) {
-  const timers = new Map();
-  const { setTimeout, clearTimeout } = globalThis;
-  t.after(() => Object.assign(globalThis, { setTimeout, clearTimeout }));
-  globalThis.setTimeout = (callback, ms, ...rest) => {
-    const { stack } = new Error(`a timer of ${ms} ms`);
-    const timer = setTimeout(() => {
-      timers.delete(timer);
-      callback(...rest);
-    }, ms);
-    if (stack.split("\n")[2].includes(folder)) timers.set(timer, stack);
-    return timer;
-  };
-  globalThis.clearTimeout = (timer) => {
-    timers.delete(timer);
-    clearTimeout(timer);
-  };
-  return timers;
+/** Tracks the timers that code in `folder` starts, and can skip time for them. */
+class Timers {
+  /** Those that have neither run nor been cleared. */
+  #pending = new Map();
+  #skippedMs = 0;
+
+  constructor(t, folder) {
+    const { setTimeout, clearTimeout } = globalThis;
+    const { now } = Date;
+    t.after(() => {
+      Object.assign(globalThis, { setTimeout, clearTimeout });
+      Date.now = now;
+    });
+    Date.now = () => now() + this.#skippedMs;
+    globalThis.setTimeout = (callback, ms = 0, ...rest) => {
+      const { stack } = new Error(`a timer of ${ms} ms`);
+      const run = () => {
+        globalThis.clearTimeout(timer);
+        callback(...rest);
+      };
+      const timer = setTimeout(run, ms);
+      if (stack.split("\n")[2].includes(folder)) this.#pending.set(timer, { stack, run, due: Date.now() + ms });
+      return timer;
+    };
+    globalThis.clearTimeout = (timer) => {
+      this.#pending.delete(timer);
+      clearTimeout(timer);
+    };
+  }
+
+  stacks() {
+    return Array.from(this.#pending.values(), ({ stack }) => stack);
+  }
+
+  skip(ms) {
+    this.#skippedMs += ms;
+    for (const [timer, { run, due }] of [...this.#pending]) {
+      if (due <= Date.now() && this.#pending.has(timer)) run();
+    }
+  }
 }
 
 async function runSchedule(lib, server, lag, timers, seed) {
@@ -99,7 +134,7 @@ async function runSchedule(lib, server, lag, timers, seed) {
   const topicOf = (kind, user) => (kind === "inbox" ? `inbox:${seed}:${user}` : `${kind}:${seed}`);
   const topics = [topicOf("board"), topicOf("live"), ...USERS.map((user) => topicOf("inbox", user))];
   const sent = Object.fromEntries(topics.map((topic) => [topic, 0]));
-  const world = { sent, breaks: 0, views: new Set(), unlisted: new Set(), faults: [], trace: [] };
+  const world = { sent, breaks: 0, isBackendDown: false, views: new Set(), unlisted: new Set(), faults: [], trace: [] };
   const { Listener, Viewer } = componentsOf(lib, world);
 
   const root = lib.createRoot(document.createElement("div"));
@@ -108,12 +143,18 @@ async function runSchedule(lib, server, lag, timers, seed) {
   let user = USERS[0];
   let mounts = 0;
   let isOffline = false;
+  /** The users who have had a socket. */
+  const visitors = new Set();
+  /** All that the page has sent, except heartbeats. */
+  const output = [];
+  const logger = (kind, message) => kind === "push" && !message.includes("heartbeat") && output.push(message);
 
   function render() {
     const sub = user;
     const createSocket = () => {
       const options = server.socketOptions({ sub });
-      sockets.push(new Socket(server.url, { ...options, transport: lag?.wrap(options.transport) ?? options.transport }));
+      visitors.add(sub);
+      sockets.push(new Socket(server.url, { ...options, logger, transport: lag?.wrap(options.transport) ?? options.transport }));
       return sockets.at(-1);
     };
     const children = Array.from(slots.values(), ({ type, kind, isHidden, ...props }) => {
@@ -175,24 +216,40 @@ async function runSchedule(lib, server, lag, timers, seed) {
       world.breaks += 1;
       await server.gap(topics[0]);
     },
+    failOrRestoreBackend() {
+      world.isBackendDown = !world.isBackendDown;
+    },
+    async revoke() {
+      if (!visitors.has(user)) return;
+      world.breaks += 1;
+      await server.revoke(user, topicOf(chooseKind(), user), ["presence", "send"]);
+    },
+    async letTimePass() {
+      for (let round = 0; lag && round < 6; round++) await passFrames(SKIP_MS);
+    },
     up: () => lag?.release("up", 1 + random(3)),
     down: () => lag?.release("down", 1 + random(6)),
     wait: () => pause(lag ? 1 : 5),
   };
-  const weights = { mount: 8, unmount: 3, hideOrShow: 8, changeTopic: 2, changeUser: 1, broadcast: 14, cutOrRestore: 2, gap: 1, up: 12, down: 12, wait: 4 };
+  const weights = { mount: 8, unmount: 3, hideOrShow: 8, changeTopic: 2, changeUser: 1, broadcast: 14, cutOrRestore: 2, gap: 1, failOrRestoreBackend: 2, revoke: 1, letTimePass: 1, up: 12, down: 12, wait: 4 };
   const names = Object.entries(weights).flatMap(([name, weight]) => Array(weight).fill(name));
 
-  /** Lets all frames pass until `findFault` returns nothing. */
+  /** Lets all frames pass, and then skips some time, unless the server is real. */
+  async function passFrames(skipMs) {
+    for (let round = 0; round < 10; round++) {
+      lag?.release("up");
+      await nextTask();
+      lag?.release("down");
+    }
+    if (lag) timers.skip(skipMs);
+  }
+
+  /** Lets frames and up to a minute pass, until `findFault` returns nothing. */
   async function settle(findFault) {
-    await eventually("the page settles", async () => {
-      for (let round = 0; round < 10; round++) {
-        lag?.release("up");
-        await nextTask();
-        lag?.release("down");
-      }
-      if (world.faults.length === 0) assert.equal(await findFault(), undefined);
-      return true;
-    });
+    await passFrames(0);
+    for (let ms = 0; lag && ms < MINUTE_MS && (await findFault()); ms += SKIP_MS) await passFrames(SKIP_MS);
+    if (!lag) await eventually("the page settles", async () => world.faults.length > 0 || !(await findFault())).catch(() => {});
+    if (world.faults.length === 0) assert.equal(await findFault(), undefined);
     assert.deepEqual(world.faults, []);
   }
 
@@ -207,11 +264,20 @@ async function runSchedule(lib, server, lag, timers, seed) {
     world.trace.push("settle");
     user ??= USERS[0];
     for (const slot of slots.values()) slot.isHidden = false;
+    world.isBackendDown = false;
     server.reconnect();
     lib.flushSync(render);
     for (const topic of topics) await broadcast(topic);
-    await settle(() => [...world.views].find((view) => view.loads === 0 || view.known < sent[view.topic]) ?? [...world.unlisted][0]);
+    await settle(() => [...world.views].find((view) => !view.hasData || view.error || view.known < sent[view.topic]) ?? [...world.unlisted][0]);
     assert.equal(world.views.size, [...slots.values()].filter(({ type }) => type === Listener).length);
+
+    if (lag) {
+      world.trace.push("stay quiet");
+      await actions.letTimePass();
+      output.length = 0;
+      for (let ms = 0; ms < MINUTE_MS; ms += 5000) await passFrames(5000);
+      assert.deepEqual(output, []);
+    }
 
     world.trace.push("unmount all");
     slots.clear();
@@ -222,7 +288,7 @@ async function runSchedule(lib, server, lag, timers, seed) {
     });
     root.unmount();
     await settle(() => sockets.map((socket) => socket.connectionState()).find((state) => state !== "closed"));
-    assert.deepEqual([...timers.values()], []);
+    assert.deepEqual(timers.stacks(), []);
   } catch (cause) {
     root.unmount();
     throw new Error(`REACT_SEED=${seed} REACT_SCHEDULES=1 fails after:\n${world.trace.join("\n")}`, { cause });
@@ -234,11 +300,11 @@ for (const [version, kind, count] of [[19, "fake", SCHEDULES], [18, "fake", SCHE
   test(`React ${version} with the ${kind} server: components miss nothing and leave nothing behind`, { timeout: PATIENCE * (3 + count) }, async (t) => {
     const warnings = [];
     for (const method of ["warn", "error"]) t.mock.method(console, method, (...words) => warnings.push(words.join(" ")));
-    const timers = trackTimers(t, lib.folder);
+    const timers = new Timers(t, lib.folder);
     const server = await SERVERS[kind](t);
     for (let seed = FIRST_SEED; seed < FIRST_SEED + count; seed++) {
       await runSchedule(lib, server, kind === "fake" ? new Lag() : undefined, timers, seed);
-      assert.deepEqual(warnings, [], `REACT_SEED=${seed}`);
+      assert.deepEqual(warnings.filter((warning) => !warning.includes(LOAD_ERROR)), [], `REACT_SEED=${seed}`);
     }
   });
 }
