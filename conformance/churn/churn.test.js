@@ -30,7 +30,7 @@ const QUIET_MS = 15_000;
 async function settle(backend, pages, deadline) {
   let slowest;
   for (;;) {
-    for (const page of pages) page.reopenClosed();
+    for (const page of pages) page.reopenLost();
     const lack = await findLack(backend, pages);
     const [fault] = pages.flatMap(({ faults }) => faults);
     if (fault) assert.fail(fault);

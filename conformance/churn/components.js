@@ -37,26 +37,28 @@ export function Widget({ view }) {
     const channel = socket.channel(view.topic);
     /** @type {any} */
     let presence;
+    let isMounted = true;
     view.users = [];
     view.error = { reason: "not joined" };
     const handleJoined = () => {
-      view.error = null;
+      handleError(null);
       setTimeout(() => {
-        if (presence || channel.isClosed() || channel.isLeaving()) return;
+        if (presence || !isMounted) return;
         presence = new Presence(channel);
         presence.onSync(() => {
           view.users = presence.list((/** @type {string} */ id, /** @type {object} */ entry) => ({ ...entry, id }));
         });
       }, 50);
     };
-    const closeRef = channel.onClose(() => {
-      view.error = { reason: "closed" };
-    });
+    const handleError = (/** @type {View["error"]} */ error) => {
+      if (isMounted) view.error = error;
+    };
+    channel.onClose(() => handleError({ reason: "closed" }));
     // The list needs no messages, so a gap doesn't matter.
     channel.onLoad(() => {});
-    channel.join().receive("ok", handleJoined).receive("error", () => {}).receive("timeout", () => {});
+    channel.join().receive("ok", handleJoined).receive("error", handleError).receive("timeout", () => {});
     return () => {
-      channel.off("phx_close", closeRef);
+      isMounted = false;
       presence?.onSync(() => {});
       channel.leave();
     };

@@ -31,6 +31,9 @@ const WEIGHTS = {
   removeAndAdd: 1,
 };
 
+/** @type {("scrollTable" | keyof typeof WEIGHTS)[]} */
+const TABLE_STEPS = ["scrollTable", "cut", "slowDown", "failBackend"];
+
 export class Disturbances {
   /** @type {Promise<unknown>[]} the disturbances that last a while */
   #running = [];
@@ -52,6 +55,7 @@ export class Disturbances {
    */
   async run(seconds, table) {
     const steps = seconds * STEPS_PER_SECOND;
+    /** @type {(keyof typeof WEIGHTS)[]} */
     const names = Object.entries(WEIGHTS).flatMap(([name, weight]) => Array(weight).fill(name));
     // The broker loses its data about every ten seconds, once in each such period.
     const period = Math.min(steps, 10 * STEPS_PER_SECOND);
@@ -65,10 +69,12 @@ export class Disturbances {
     table.render();
     for (let step = 0; step < steps && !this.#pages.some(({ faults }) => faults.length > 0); step++) {
       if (step % period === offset) this.#running.push(this.#loseBroker());
-      const page = this.#pick(this.#pages);
-      /** @type {keyof typeof WEIGHTS} */
-      const name = page === table ? this.#pick(["scrollTable", "cut", "slowDown", "failBackend", ...Array(12).fill("wait")]) : this.#pick(names);
-      this.#running.push(Promise.resolve(this[name](page)));
+      for (const page of this.#pages) {
+        const isTable = page === table;
+        if (this.#random(isTable ? 25 : 5) > 0) continue;
+        const name = this.#pick(isTable ? TABLE_STEPS : names);
+        this.#running.push(Promise.resolve(this[name](page)));
+      }
       await pause(this.#random(2000 / STEPS_PER_SECOND));
     }
     await Promise.all(this.#running);
@@ -137,8 +143,6 @@ export class Disturbances {
     page.showRows(this.#random(100), MANY_ROWS);
     page.render();
   }
-
-  wait() {}
 
   // The network.
 

@@ -8,7 +8,7 @@ import { Composer, List, People } from "./components.js";
 import { View } from "./view.js";
 
 /** @typedef {import("./backend.js").Backend} Backend */
-/** @typedef {{type: Function, view: View, isHidden?: boolean, state?: number}} Slot */
+/** @typedef {{type: Function, view: View, isHidden?: boolean, isReopened?: boolean, state?: number}} Slot */
 
 const { Activity, cachedToken, createElement: h, createRoot, LongPoll, Socket, SocketProvider, StrictMode } = LIBRARIES[19];
 
@@ -31,7 +31,7 @@ export class Page {
     /** @type {((message: {id: string}) => void) | undefined} */
     add: undefined,
   };
-  /** @type {Set<string>} the topics from which the user was removed, which closes their channels for good */
+  /** @type {Set<string>} the topics from which the user was removed. The client doesn't return to these by itself. */
   removals = new Set();
   /** Until this time, the backend fails the page's loads and token requests. */
   backendDownUntil = 0;
@@ -102,12 +102,13 @@ export class Page {
     add({ id });
   }
 
-  /** Opens the topics again that a removal has closed, as a user would who has been added again. */
-  reopenClosed() {
-    for (const [key, { type, view, state }] of this.slots) {
-      if (view.error?.reason !== "closed" || !this.removals.has(view.topic)) continue;
+  /** Opens the topics again that the page has lost in a removal, as a user would who has been added again. */
+  reopenLost() {
+    for (const [key, { type, view, state, isReopened }] of this.slots) {
+      const isLost = view.error?.reason === "closed" || view.error?.right === "join";
+      if (!isLost || isReopened || !this.removals.has(view.topic)) continue;
       this.mount(key, type, view.topic);
-      if (state !== undefined) this.setState(view.topic, state);
+      Object.assign(/** @type {Slot} */ (this.slots.get(key)), { state, isReopened: true });
       this.render();
     }
   }

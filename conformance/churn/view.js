@@ -11,7 +11,7 @@ export class View {
   known = 0;
   /** @type {"none" | "running" | "done"} the latest load; it also counts as running while it waits for a retry */
   load = "none";
-  /** @type {{reason?: string} | null} */
+  /** @type {{reason?: string, right?: string} | null} */
   error = null;
   /** @type {{id: string, metas: {phx_state?: unknown}[]}[] | undefined} the presence list, if the component shows it */
   users;
