@@ -71,7 +71,7 @@ for (const { name, skip } of brokersFor(["redis"], ["nats", "redis", "postgres"]
     const slowest = await settle(backend, pages, end + RECOVERY_MS);
     await probe(backend, pages, end + RECOVERY_MS);
     await settle(backend, pages, end + RECOVERY_MS);
-    t.diagnostic(`recovered in ${Math.round(performance.now() - end)} ms; the last to recover: ${slowest?.split("\n")[0]}`);
+    t.diagnostic(`recovered in ${Math.round(performance.now() - end)} ms; the last to recover: ${slowest?.split("\n")[0].slice(0, 100)}`);
 
     for (const page of pages) page.output = [];
     await pause(QUIET_MS);

@@ -15,6 +15,8 @@ export class View {
   error = null;
   /** @type {{id: string, metas: {phx_state?: unknown}[]}[] | undefined} the presence list, if the component shows it */
   users;
+  /** A node writes a message again if the broker has died before confirming it. So one message may come before and after a gap. */
+  #mayRepeat = false;
   #page;
   #feed;
 
@@ -47,10 +49,11 @@ export class View {
     this.#page.counts.messages += 1;
     this.#page.trace(this.topic, `${this.name} gets ${n}`);
     if (this.load === "none") this.#fail(`gets ${n} before its first load`);
-    if (n <= this.heard) this.#fail(`gets ${n} after ${this.heard}`);
+    if (n < this.heard || (n === this.heard && !this.#mayRepeat)) this.#fail(`gets ${n} after ${this.heard}`);
     for (let missed = this.known + 1; missed < n; missed++) {
       if (!this.#feed.doubtful.has(missed)) this.#fail(`gets ${n}, but has missed ${missed} and wasn't told to load`);
     }
+    this.#mayRepeat = false;
     this.heard = n;
     this.known = Math.max(this.known, n);
   }
@@ -67,6 +70,7 @@ export class View {
   #startLoad(reason) {
     this.#page.counts.loads += 1;
     this.#page.trace(this.topic, `${this.name} loads (${reason})`);
+    if (reason === "gap") this.#mayRepeat = true;
     this.load = "running";
     this.known = this.#feed.stored;
   }
