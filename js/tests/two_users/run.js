@@ -85,6 +85,8 @@ class Run {
         return server.dropAll();
       case "drop":
         return server.dropAll();
+      case "revoke":
+        return server.revoke(argument);
       case "latency":
         server.latencyMs = Number(argument);
         return;

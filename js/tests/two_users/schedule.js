@@ -26,6 +26,7 @@ const STEPS = [
   [4, "backend", "fails", "fails", "hangs", "forgets", "missigns", 300, 3000, 15_000],
   [2, "trouble", "timeout", "crashed", 500, 5000],
   [2, "drop"],
+  [2, "revoke", "team", "doc"],
   [1, "outage", 500, 5000, 30_000],
   [1, "latency", 1, 50, 2000],
   [1, "expiring", 150_000, 10_000],

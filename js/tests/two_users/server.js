@@ -26,7 +26,15 @@ export class Server {
   /** Sends a message to each member of a topic. Its payload names the user for whom it is meant. */
   notify() {
     for (const link of this.open()) {
-      for (const topic of link.topics) link.tell(null, null, topic, "note", { to: link.user });
+      for (const topic of link.topics.keys()) link.tell(null, null, topic, "note", { to: link.user });
+    }
+  }
+
+  /** Ends a topic's channels, as a change of a role does. The next join is accepted. @param {string} topic */
+  revoke(topic) {
+    for (const link of this.open()) {
+      const joinRef = link.topics.get(topic);
+      if (link.topics.delete(topic)) link.tell(joinRef, null, topic, "phx_close", { reason: "revoked" });
     }
   }
 
@@ -42,8 +50,8 @@ class Link extends FakeTransport {
   /** Whether the server has opened this connection only to refuse its token. */
   isRefused = false;
   protocol = "";
-  /** @type {Set<string>} */
-  topics = new Set();
+  /** @type {Map<string, string>} the ref of each topic's join */
+  topics = new Map();
 
   /** @param {Server} server @param {string} url @param {string[]} [protocols] */
   constructor(server, url, protocols) {
@@ -100,7 +108,7 @@ class Link extends FakeTransport {
     if (!this.user) return;
     if (payload.by) this.server.received.push({ event, by: payload.by, as: this.user });
     const refusal = this.refusalOf(topic, event, payload);
-    if (event === "phx_join" && !refusal) this.topics.add(topic);
+    if (event === "phx_join" && !refusal) this.topics.set(topic, joinRef);
     if (event === "phx_leave") this.topics.delete(topic);
     this.tell(joinRef, ref, topic, "phx_reply", { status: refusal ? "error" : "ok", response: refusal ?? {} });
   }

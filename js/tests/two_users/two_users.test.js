@@ -1,4 +1,5 @@
-// Two users take turns on one socket, while the token function is slow, cached or failing, and connections are lost.
+// Two users take turns on one socket, while the token function is slow, cached or failing, connections are lost, and
+// topics are revoked.
 //
 // `USERS_SCHEDULES=n` runs n schedules. `USERS_SEED=n` runs only the schedule with this seed.
 
