@@ -32,6 +32,8 @@ const BREAKS: &[Break] = &[
     Break { step: "If you call `EndpointHandle::revoke` on a server with a state file", edits: &[] },
     Break { step: "If your socket has `expires_at` and `id` but no `reauth`**, it now reconnects", edits: &[] },
     Break { step: "If a test advances a paused clock", edits: &[] },
+    Break { step: "If you revoke a topic that `--allow` or `--public` grants", edits: &[] },
+    Break { step: "If your page or client handles a topic revocation", edits: &[] },
     Break { step: "If several channels share a topic", edits: &[] },
     Break { step: "If you pass a function directly as `onLoad`", edits: &[] },
     Break { step: "If an async `onLoad` callback can reject", edits: &[] },
