@@ -219,8 +219,9 @@ impl<E: Engine> LinkDriver<E> {
         match connected {
             Ok(connection) => {
                 let was_away = self.outage.since.is_some();
-                self.outage.end::<E>();
+                // The link accepts broadcasts before the log says so.
                 self.shared.set_current(Some(OpenConnection::new(connection.clone())));
+                self.outage.end::<E>();
                 if was_away {
                     self.inbound.handle_reconnected();
                 }
