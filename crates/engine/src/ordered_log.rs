@@ -4,6 +4,7 @@
 //! overtook the subscription to that second topic, the answer would be lost.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use wingbeat_channels::pubsub::{
@@ -49,5 +50,9 @@ impl SharedLog for OrderedLog {
 
     fn set_limits(&self, limits: Option<LogLimits>) {
         self.log.set_limits(limits);
+    }
+
+    fn max_election_time(&self) -> Duration {
+        self.log.max_election_time()
     }
 }

@@ -30,6 +30,10 @@ use crate::stream::{LogStream, request, why_not_purge};
 /// read the entry.
 const MAX_DELIVERY: Duration = Duration::from_secs(1);
 
+/// How long a NATS cluster may need to elect a leader for the stream. A round takes up to 9 s, and can end without a
+/// winner.
+const MAX_ELECTION: Duration = Duration::from_secs(30);
+
 /// One node's access to the shared log.
 #[derive(Debug)]
 pub(crate) struct BrokerLog {
@@ -152,6 +156,12 @@ impl SharedLog for BrokerLog {
 
     fn set_limits(&self, limits: Option<LogLimits>) {
         self.stream.set_limits(limits);
+    }
+
+    /// The errors cannot tell: during an election, most requests time out or find no responder, as they do if the node
+    /// lacks a permission or JetStream is off.
+    fn max_election_time(&self) -> Duration {
+        if self.stream.is_clustered() { MAX_ELECTION } else { Duration::ZERO }
     }
 }
 

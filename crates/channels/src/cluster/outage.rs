@@ -5,8 +5,10 @@ use std::time::{Duration, Instant};
 
 use wingbeat_base::OutageCauses;
 
+use super::adapter::AdapterError;
+
 /// How long calls to the shared log must fail before the broker counts as refusing it. Shorter failures are normal, for
-/// example while the broker's servers elect a leader.
+/// example while the node creates the log.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// A kind of call to the log. A broker can refuse one kind and accept the others.
@@ -25,6 +27,8 @@ pub(crate) struct SharedLogOutage {
     /// the node has warned of. Until such a call succeeds, the node warns only of its errors, because a broker may word
     /// the same cause differently for the other kind.
     reported: Option<(SharedLogCall, OutageCauses)>,
+    /// Whether an election can no longer explain the reported outage.
+    is_lasting: bool,
 }
 
 impl SharedLogOutage {
@@ -32,13 +36,21 @@ impl SharedLogOutage {
         self.reported.is_some()
     }
 
+    /// Whether the broker refuses the log, and is unlikely to accept it soon. Senders then get an error, instead of
+    /// waiting.
+    pub(crate) fn is_lasting(&self) -> bool {
+        self.is_lasting
+    }
+
     /// Records that a call to the shared log has failed, and returns whether to log a warning now. A lost connection
-    /// causes no warning, because the adapter logs one itself.
+    /// causes no warning, because the adapter logs one itself. `max_election` is the longest time for which the broker
+    /// may fail while it elects a leader.
     pub(crate) fn handle_failure(
         &mut self,
         call: SharedLogCall,
-        error: &str,
+        error: &AdapterError,
         is_connected: bool,
+        max_election: Duration,
         now: Instant,
     ) -> bool {
         let since = &mut self.failing_since[call as usize];
@@ -46,22 +58,30 @@ impl SharedLogOutage {
             *since = None;
             return false;
         }
-        if now < *since.get_or_insert(now) + PATIENCE {
+        let failing_for = now.saturating_duration_since(*since.get_or_insert(now));
+        if failing_for < PATIENCE {
             return false;
+        }
+        if failing_for >= max_election || matches!(error, AdapterError::BrokerFull(_)) {
+            self.is_lasting = true;
         }
 
         let (reported, causes) = self.reported.get_or_insert_with(|| (call, OutageCauses::default()));
         if self.failing_since[*reported as usize].is_none() {
             *reported = call;
         }
-        *reported == call && causes.admit(error, now)
+        *reported == call && causes.admit(&error.to_string(), now)
     }
 
     /// Records that a call to the shared log has succeeded. Returns whether this ends an outage that the node has
     /// warned of.
     pub(crate) fn handle_success(&mut self, call: SharedLogCall) -> bool {
         self.failing_since[call as usize] = None;
-        self.failing_since == [None; 2] && self.reported.take().is_some()
+        if self.failing_since != [None; 2] {
+            return false;
+        }
+        self.is_lasting = false;
+        self.reported.take().is_some()
     }
 }
 
@@ -69,11 +89,34 @@ impl SharedLogOutage {
 mod tests {
     use super::*;
 
+    fn engine(text: &str) -> AdapterError {
+        AdapterError::Engine(text.into())
+    }
+
+    #[test]
+    fn an_outage_is_lasting_once_no_election_explains_it() {
+        for (error, max_election, lasting_from) in [
+            (engine("no leader"), 30, 30),
+            (engine("forbidden"), 0, 1),
+            (AdapterError::BrokerFull("full".into()), 30, 1),
+        ] {
+            let (mut outage, start) = (SharedLogOutage::default(), Instant::now());
+            for seconds in 0..40 {
+                let now = start + seconds * PATIENCE;
+                outage.handle_failure(SharedLogCall::Append, &error, true, max_election * PATIENCE, now);
+                assert_eq!(outage.is_lasting(), seconds >= lasting_from, "{error} after {seconds} s");
+            }
+            outage.handle_success(SharedLogCall::Append);
+            assert!(!outage.is_lasting());
+        }
+    }
+
     #[test]
     fn a_lasting_refusal_is_reported_once_and_so_is_its_end() {
         let (mut outage, start) = (SharedLogOutage::default(), Instant::now());
-        let mut fail =
-            |call, is_connected, seconds| outage.handle_failure(call, "full", is_connected, start + seconds * PATIENCE);
+        let mut fail = |call, is_connected, seconds| {
+            outage.handle_failure(call, &engine("full"), is_connected, Duration::ZERO, start + seconds * PATIENCE)
+        };
         assert_eq!([0, 5].map(|at| fail(SharedLogCall::Read, false, at)), [false; 2], "the adapter has warned");
         assert_eq!([6, 7, 8].map(|at| fail(SharedLogCall::Read, true, at)), [false, true, false]);
         assert_eq!([8, 9].map(|at| fail(SharedLogCall::Append, true, at)), [false; 2]);
@@ -84,8 +127,15 @@ mod tests {
     #[test]
     fn another_cause_is_reported_when_it_has_lasted() {
         let (mut outage, start) = (SharedLogOutage::default(), Instant::now());
-        let mut fail =
-            |error, seconds| outage.handle_failure(SharedLogCall::Append, error, true, start + seconds * PATIENCE);
+        let mut fail = |error, seconds| {
+            outage.handle_failure(
+                SharedLogCall::Append,
+                &engine(error),
+                true,
+                Duration::ZERO,
+                start + seconds * PATIENCE,
+            )
+        };
         assert_eq!([0, 1].map(|at| fail("no answer", at)), [false, true]);
         assert_eq!([2, 6, 7, 60].map(|at| fail("full", at)), [false, false, true, false]);
     }
@@ -94,7 +144,9 @@ mod tests {
     fn the_cause_of_the_other_call_is_reported_once_it_alone_prolongs_the_outage() {
         let (mut outage, start) = (SharedLogOutage::default(), Instant::now());
         let fail = |outage: &mut SharedLogOutage, call, error, seconds: [u32; 3]| {
-            seconds.map(|seconds| outage.handle_failure(call, error, true, start + seconds * PATIENCE))
+            seconds.map(|seconds| {
+                outage.handle_failure(call, &engine(error), true, Duration::ZERO, start + seconds * PATIENCE)
+            })
         };
         assert_eq!(fail(&mut outage, SharedLogCall::Append, "full", [0, 1, 2]), [false, true, false]);
         assert_eq!(fail(&mut outage, SharedLogCall::Read, "forbidden", [2, 3, 20]), [false; 3]);

@@ -1,6 +1,8 @@
 //! The interface with which a broker keeps the messages of topics with history. Applications can implement it for their
 //! own brokers, so a new method needs a default.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use super::adapter::{AdapterError, BoxFuture};
@@ -103,5 +105,14 @@ pub trait SharedLog: Send + Sync + 'static {
     /// changed.
     fn set_limits(&self, limits: Option<LogLimits>) {
         let _ = limits;
+    }
+
+    /// Returns how long the other methods may keep failing while the adapter is connected and the broker's servers
+    /// elect a leader. Default: zero, for a broker without elections.
+    ///
+    /// Requests to the HTTP API wait for the log until it has been failing for this long, and for at least a second.
+    /// After that, the API returns 503. [`AdapterError::BrokerFull`] never counts as an election.
+    fn max_election_time(&self) -> Duration {
+        Duration::ZERO
     }
 }

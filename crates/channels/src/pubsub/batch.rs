@@ -14,9 +14,7 @@ use wingbeat_phoenix::{Payload, PayloadRef, Topic};
 use wingbeat_transport::SendError;
 
 use super::{Histories, PubSub};
-use crate::cluster::{
-    AdapterError, BatchMessage, Cluster, ConfirmReceiver, Health as _, SharedLogDriver, TooLarge, bundle,
-};
+use crate::cluster::{AdapterError, BatchMessage, Cluster, ConfirmReceiver, SharedLogDriver, TooLarge, bundle};
 use crate::history::{KeptBroadcast, LogMessage, Priority};
 use crate::worker::post;
 
@@ -151,11 +149,12 @@ impl PubSub {
 }
 
 /// Fails if the shared log is unavailable. A queued message would wait for 45 s, and its outcome would then be unknown.
+/// An election of the broker ends sooner than that, so a message may wait for it.
 pub(super) fn check_log(cluster: &Cluster, driver: &SharedLogDriver) -> Result<(), BatchError> {
     if !cluster.adapter().is_connected() {
         return Err(BatchError::BrokerAway);
     }
-    if driver.is_refused() {
+    if driver.has_lasting_outage() {
         return Err(BatchError::LogRefused);
     }
     Ok(())

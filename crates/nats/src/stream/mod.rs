@@ -19,6 +19,7 @@
 mod limits;
 mod problems;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_nats::jetstream::Context;
@@ -64,6 +65,7 @@ pub(crate) struct LogStream {
     warned: Mutex<Vec<String>>,
     /// From when this node may create the stream. `None` while the stream exists.
     create_at: Mutex<Option<Instant>>,
+    is_clustered: AtomicBool,
 }
 
 /// The state of the stream, and when the node sent the request for it.
@@ -107,6 +109,7 @@ impl LogStream {
             subject: subjects.log().into(),
             warned: Mutex::default(),
             create_at: Mutex::new(Some(Instant::now())),
+            is_clustered: AtomicBool::new(false),
         }
     }
 
@@ -124,6 +127,11 @@ impl LogStream {
     pub(crate) fn is_outdated(&self) -> bool {
         let limits = self.limits.lock();
         limits.wanted != limits.applied
+    }
+
+    /// Whether this node has seen the stream in a NATS cluster, whose servers elect a leader for it.
+    pub(crate) fn is_clustered(&self) -> bool {
+        self.is_clustered.load(Ordering::Relaxed)
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -175,6 +183,7 @@ impl LogStream {
         *self.create_at.lock() = None;
         let Info { mut config, state, cluster, .. } = Info::deserialize(&described)?;
         let cluster = cluster.filter(|cluster| cluster.name.is_some());
+        self.is_clustered.fetch_or(cluster.is_some(), Ordering::Relaxed);
         // Without a leader, the answer may come from a server that is behind. Its state would look as if the log had
         // lost entries.
         if cluster.as_ref().is_some_and(|cluster| cluster.leader.is_none()) {

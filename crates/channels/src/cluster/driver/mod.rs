@@ -159,6 +159,11 @@ impl SharedLogDriver {
         let _ = self.readiness.subscribe().wait_for(|readiness| *readiness == Readiness::Ready).await;
     }
 
+    /// See [`SharedLogOutage::is_lasting`].
+    pub(crate) fn has_lasting_outage(&self) -> bool {
+        self.outage.lock().is_lasting()
+    }
+
     /// Adds a message to the outbox. The returned receiver gets the result.
     pub(crate) fn push(&self, message: LogMessage) -> Result<ConfirmReceiver, AdapterError> {
         let (confirm, confirmed) = oneshot::channel();
@@ -351,7 +356,8 @@ impl SharedLogDriver {
 
     fn note_failure(&self, call: SharedLogCall, error: &AdapterError) {
         let is_connected = self.is_connected();
-        if !self.outage.lock().handle_failure(call, &error.to_string(), is_connected, Instant::now()) {
+        let max_election = self.log.max_election_time();
+        if !self.outage.lock().handle_failure(call, error, is_connected, max_election, Instant::now()) {
             return tracing::debug!(%error, ?call, "a call to the shared log failed; trying again");
         }
         tracing::warn!(
