@@ -1,4 +1,4 @@
-// Tests presence states and the `watch` permission on two nodes.
+// Tests the limits of presence states, and states with the `watch` permission on two nodes.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -9,6 +9,22 @@ import { api, serve, sign, startBackend } from "./server.js";
 import { User } from "./user.js";
 
 const TOPIC = "board:1";
+
+test("a state may have half an emoji, as a push may, but only 16 levels of nesting", limit, async (t) => {
+  const server = await serve(t, "--allow board:*=presence,send");
+  const ann = await User.connect(server, sign({ sub: "ann" }));
+  assert.equal((await ann.join(TOPIC)).status, "ok");
+
+  const cut = "See you 😀".slice(0, -1);
+  assert.equal((await ann.push(TOPIC, "phx_presence", { state: { [cut]: cut } })).status, "ok");
+  await ann.first(TOPIC, "presence_diff", ({ joins }) => joins.ann?.metas[0].phx_state?.[cut] === cut);
+
+  /** @param {number} levels */
+  const nested = (levels) => JSON.parse(`${"[".repeat(levels)}"[[{"${"]".repeat(levels)}`);
+  assert.equal((await ann.push(TOPIC, "phx_presence", { state: nested(16) })).status, "ok");
+  const { reason } = await ann.push(TOPIC, "phx_presence", { state: nested(17) });
+  assert.match(reason, /at most 16 levels of nesting/);
+});
 
 for (const { name, skip } of brokersFor(["nats"])) {
   test(`a state reaches a watcher on another node, and causes no online report: ${name}`, { ...limit, skip }, async (t) => {

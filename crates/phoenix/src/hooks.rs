@@ -1,7 +1,7 @@
 //! The hooks for the other crates of Wingbeat. Applications must not use them: they may change in any release.
 
 pub use crate::half_surrogate::{from_utf8, replace_half_surrogates};
-pub use crate::readable::{MAX_DEPTH, check_readable};
+pub use crate::readable::{MAX_DEPTH, check_readable, measure_depth};
 pub use crate::reading::from_json;
 pub use crate::scan::{scan_array, scan_json, scan_object, scan_value};
 pub use crate::shorten::shorten;

@@ -34,6 +34,18 @@ pub fn check_readable(json: &str) -> Result<(), String> {
 
 /// Checks the depth and the numbers without the scan. It is slower, but says which limit `json` exceeds.
 pub(crate) fn check_limits(json: &str) -> Result<(), String> {
+    let depth = measure_depth(json)?;
+    if depth > MAX_DEPTH {
+        return Err(format!("expected at most {MAX_DEPTH} levels of nesting, found {depth}"));
+    }
+    Ok(())
+}
+
+/// Returns how deeply `json`, which must be valid, is nested.
+///
+/// # Errors
+/// It has a number that is too large.
+pub fn measure_depth(json: &str) -> Result<usize, String> {
     let mut at = 0;
     let mut depth = 0;
     let mut deepest = 0;
@@ -51,10 +63,7 @@ pub(crate) fn check_limits(json: &str) -> Result<(), String> {
         }
         at += len;
     }
-    if deepest > MAX_DEPTH {
-        return Err(format!("expected at most {MAX_DEPTH} levels of nesting, found {deepest}"));
-    }
-    Ok(())
+    Ok(deepest)
 }
 
 /// The length of the string at the start of `json`, with its quotes.

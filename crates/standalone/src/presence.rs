@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use wingbeat::phoenix::hooks::{MAX_DEPTH, check_readable};
+use wingbeat::phoenix::hooks::{MAX_DEPTH, check_readable, from_json, measure_depth};
 use wingbeat::prelude::*;
 
 use crate::claims::MAX_INFO_BYTES;
@@ -61,7 +61,7 @@ impl ClientState {
     /// Reads the payload of `phx_presence`. Returns `None` if it clears the state.
     pub(crate) fn read(payload: Option<&str>) -> Result<Option<Self>, String> {
         let object = payload.filter(|json| json.starts_with('{'));
-        let Some(Ok(StateChange { state })) = object.map(serde_json::from_str) else {
+        let Some(Ok(StateChange { state })) = object.map(from_json) else {
             return Err(r#"expected an object with the field state, such as {"state":{"away":true}}"#.into());
         };
         let state = state.get();
@@ -72,19 +72,10 @@ impl ClientState {
             let bytes = state.len();
             return Err(format!("expected at most {MAX_STATE_BYTES} bytes in the presence state, found {bytes}"));
         }
-        check_readable(state)?;
-        let depth = serde_json::from_str(state).map_or(usize::MAX, |value| depth(&value));
-        if depth > MAX_STATE_DEPTH {
+        if measure_depth(state)? > MAX_STATE_DEPTH {
             return Err(format!("expected at most {MAX_STATE_DEPTH} levels of nesting in the presence state"));
         }
+        check_readable(state)?;
         Ok(Some(Self(state.into())))
-    }
-}
-
-fn depth(value: &serde_json::Value) -> usize {
-    match value {
-        serde_json::Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
-        serde_json::Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or(0),
-        _ => 0,
     }
 }
