@@ -1,10 +1,7 @@
 // Tests the webhook of the standalone server: its requests, and a crowd of users in a deploy and in a crash.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { Webhook } from "standardwebhooks";
 import { WebSocket } from "ws";
 
@@ -13,11 +10,10 @@ import { next } from "../kit/channel.js";
 import { client } from "../kit/clients.js";
 import { holdAddress } from "../kit/port.js";
 import { eventually, limit } from "../kit/wait.js";
-import { API_KEY, api, serve, sign, startBackend, WEBHOOK_SECRET } from "./server.js";
+import { api, serve, sign, startBackend, WEBHOOK_SECRET } from "./server.js";
 import { User } from "./user.js";
 
 const { Socket } = await client("wingbeat");
-const PYTHON = fileURLToPath(new URL("../sdk/.venv/bin/python", import.meta.url));
 const USERS = Number(process.env.USERS ?? 1_000);
 
 /** All tabs share one thread. On a busy machine, it needs more than the default of 10 s to reconnect them. */
@@ -72,22 +68,27 @@ test("a backend that hangs holds up no client, and gets more than four requests 
   });
 });
 
-test("the manual's function repairs a list that an earlier server has left", limit, async (t) => {
-  const server = await serve(t, "--allow inbox:{sub}", (await startBackend(t)).variables);
-  for (const sub of ["back & +", "moved"]) await User.connect(server, sign({ sub }));
-  await eventually("the users are listed", async () => (await api(server, "online")).users.length === 2);
-  const manual = readFileSync(new URL("../../docs/guide/online.md", import.meta.url), "utf8");
-  const [, recipe] = manual.match(/```python\n(.*?)```/s);
-  const program = `${recipe}
-import json, sqlite3, wingbeat
-db = sqlite3.connect(":memory:")
-db.execute("CREATE TABLE statuses (id, is_online, changed_at)")
-rows = [("back & +", 1, 0), ("gone", 1, 0), ("moved", 0, 0), ("newer", 1, time.time())]
-db.executemany("INSERT INTO statuses VALUES (?, ?, ?)", rows)
-repair(wingbeat.Api("${server.url}", "${API_KEY}", timeout=60), db)
-print(json.dumps([user for user, in db.execute("SELECT id FROM statuses WHERE is_online")]))`;
-  assert.deepEqual(JSON.parse(execFileSync(PYTHON, ["-c", program])), ["back & +", "moved", "newer"]);
-});
+for (const { name, skip } of brokersFor(["redis"])) {
+  for (const [signal, repeated] of [
+    ["SIGTERM", []],
+    ["SIGKILL", ["user.online back"]],
+  ]) {
+    test(`the list of online users survives a ${signal} of all nodes: ${name}`, { ...limit, skip }, async (t) => {
+      const [broker, backend] = [await Broker.start(t, name), await startBackend(t)];
+      const start = () => serve(t, `${optionOf(name)} ${broker.url} --allow inbox:{sub} --offline-after 3s`, backend.variables);
+      const nodes = [await start(), await start()];
+      await Promise.all(["back", "gone"].map((sub, index) => User.connect(nodes[index], sign({ sub }))));
+      await eventually("both users are online", () => backend.requests.length === 2);
+      await Promise.all(nodes.map((node) => node.stop(signal)));
+
+      const next = await start();
+      await User.connect(next, sign({ sub: "back" }));
+      await eventually("the absent user is offline", () => backend.events().includes("user.offline gone"));
+      assert.deepEqual(backend.events().slice(2), [...repeated, "user.offline gone"]);
+      assert.deepEqual((await api(next, "online")).users, ["back"]);
+    });
+  }
+}
 
 /** A page that follows the inbox of its user. `route` chooses the node for each connection, as a load balancer does. */
 class Tab {

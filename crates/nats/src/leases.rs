@@ -1,8 +1,11 @@
 //! The leases of the cluster in JetStream. `ledger.rs` has their rules and their stored form.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures_util::future::try_join_all;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases};
@@ -118,6 +121,21 @@ impl Leases for BrokerLeases {
         let key = TopicKey::of(topic);
         let subject = self.calls.engine().subjects.topic(topic);
         self.call(Some(Claim::NoLease), move |ledger| ledger.acquire(lease, key, subject))
+    }
+
+    fn store_records(&self, records: Vec<(u8, Bytes)>) -> BoxFuture<'_, Result<(), AdapterError>> {
+        let subjects = &self.calls.engine().subjects;
+        let records = Vec::from_iter(records.into_iter().map(|(key, record)| (subjects.online(key), record)));
+        self.call(None, move |ledger| async move { ledger.records.store_online(records).await })
+    }
+
+    fn load_records(&self, keys: RangeInclusive<u8>) -> BoxFuture<'_, Result<Vec<Bytes>, AdapterError>> {
+        let subjects = Vec::from_iter(keys.map(|key| self.calls.engine().subjects.online(key)));
+        self.call(None, move |ledger| async move {
+            let reads = Vec::from_iter(subjects.iter().map(|subject| ledger.records.read(subject)));
+            let records = try_join_all(reads).await?;
+            Ok(records.into_iter().map(|record| record.map(|record| record.payload).unwrap_or_default()).collect())
+        })
     }
 
     fn release<'a>(&'a self, topic: &'a str, generation: u64) -> BoxFuture<'a, Result<(), AdapterError>> {

@@ -13,6 +13,7 @@
 //! | `epoch` | a number |
 //! | `lease.LEASE`, in 16 hexadecimal digits | `{"node":"a","epoch":1,"duration_micros":1}`, or `null` after its end |
 //! | `topic.HASH`, the topic's SHA-256 in hexadecimal | `{"lease":1}`, or `{"lease":0}` after a release |
+//! | `online.KEY`, from 0 to 255 | a record of online reports, which may be empty |
 //!
 //! Each granted acquisition has a generation, which orders the owners of a topic. It is a timestamp on the clock of
 //! NATS, between the write of the topic's record and the answer to its acquisition.

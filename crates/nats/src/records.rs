@@ -19,6 +19,7 @@ use async_nats::jetstream::response::Response;
 use async_nats::jetstream::stream::{Config, DiscardPolicy, Info, RawMessage, StorageType};
 use async_nats::jetstream::{self, Context, ErrorCode};
 use bytes::Bytes;
+use futures_util::future::join_all;
 use parking_lot::Mutex;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
@@ -40,6 +41,10 @@ const FIRST_RECORDS: i64 = 1_024;
 /// refuses renewals, and 2.9 can drop the oldest record.
 const RECORD_BYTES: i64 = 1_024;
 
+/// In a stream with a size limit, each of the 256 records of online reports may take this fraction of the limit. That
+/// leaves half of the stream to the leases.
+const ONLINE_RECORDS_PER_STREAM: i64 = 2 * 256;
+
 /// The description of a stream whose size is not an operator's choice.
 const GROWS: &str = "Wingbeat raises the limits when this stream is full";
 
@@ -49,7 +54,7 @@ pub(crate) struct StreamRecord {
     pub(crate) sequence: u64,
     /// When NATS stored the record, in microseconds since 1970.
     pub(crate) micros: u64,
-    payload: Bytes,
+    pub(crate) payload: Bytes,
 }
 
 impl StreamRecord {
@@ -148,15 +153,63 @@ impl LeaseStream {
 
     /// Doubles the size of the stream if a node has chosen it, and no other call has just made space.
     async fn grow(&self) -> Result<(), Fault> {
-        let mut described: Value = self.request("INFO", &()).await?;
+        let described: Value = self.request("INFO", &()).await?;
         let Info { config, state, .. } = Info::deserialize(&described)?;
         let three_quarters = config.max_messages.cast_unsigned() / 4 * 3;
         if config.description.as_deref() == Some(GROWS) && state.messages > three_quarters {
-            described["config"]["max_msgs"] = config.max_messages.saturating_mul(2).into();
-            described["config"]["max_bytes"] = config.max_bytes.saturating_mul(2).into();
-            self.request::<IgnoredAny>("UPDATE", &described["config"]).await?;
+            self.double(described, &config).await?;
         }
         Ok(())
+    }
+
+    /// Doubles the limits of the stream. `described` is the information about it, which includes `config`.
+    async fn double(&self, mut described: Value, config: &Config) -> Result<(), Fault> {
+        described["config"]["max_msgs"] = config.max_messages.saturating_mul(2).into();
+        described["config"]["max_bytes"] = config.max_bytes.saturating_mul(2).into();
+        self.request::<IgnoredAny>("UPDATE", &described["config"]).await.map(drop)
+    }
+
+    /// Writes records of online reports, each to its subject. Fails if one of them does not fit, but still writes the
+    /// others.
+    pub(crate) async fn store_online(&self, records: Vec<(String, Bytes)>) -> Result<(), Fault> {
+        let largest = records.iter().map(|(_, record)| record.len() as i64).max().unwrap_or(0);
+        let max_bytes = self.reserve_online(largest).await?;
+        let write = |(subject, record): (String, Bytes)| async move {
+            let message = PublishMessage::build().payload(record).expected_stream(&self.stream);
+            self.jetstream.send_publish(subject, message).await?.await
+        };
+        let fitting = records.into_iter().filter(|(_, record)| record.len() as i64 <= max_bytes);
+        let writes = Vec::from_iter(fitting.map(write));
+        let failure = join_all(writes).await.into_iter().find_map(Result::err);
+        if let Some(error) = failure {
+            // If the stream grows, the caller's next attempt may succeed.
+            if space::is_exceeded(&error) {
+                self.grow().await?;
+            }
+            return Err(error.into());
+        }
+        if largest > max_bytes {
+            return Err(format!("the list needs more than half of max_bytes in the stream {}", self.stream).into());
+        }
+        Ok(())
+    }
+
+    /// Returns the size that a record of online reports may have. If that is less than `wanted_bytes`, this first tries
+    /// to enlarge the stream.
+    async fn reserve_online(&self, wanted_bytes: i64) -> Result<i64, Fault> {
+        loop {
+            let described: Value = self.request("INFO", &()).await?;
+            let Info { config, .. } = Info::deserialize(&described)?;
+            if (1..FIRST_RECORDS).contains(&config.max_messages) {
+                let stream = &self.stream;
+                return Err(format!("expected max_msgs of at least {FIRST_RECORDS} in the stream {stream}").into());
+            }
+            let max_bytes = if config.max_bytes > 0 { config.max_bytes / ONLINE_RECORDS_PER_STREAM } else { i64::MAX };
+            let may_grow = config.description.as_deref() == Some(GROWS);
+            if max_bytes >= wanted_bytes || !may_grow || self.double(described, &config).await.is_err() {
+                return Ok(max_bytes);
+            }
+        }
     }
 
     pub(crate) async fn read(&self, subject: &str) -> Result<Option<StreamRecord>, Fault> {

@@ -86,6 +86,11 @@ impl Subjects {
         self.leases(&format!("lease.{lease:016x}"))
     }
 
+    /// The subject of a record of online reports.
+    pub(crate) fn online(&self, key: u8) -> String {
+        self.leases(&format!("online.{key}"))
+    }
+
     /// The subject of the record that names a topic's owner. It contains the topic's hash, because the topic itself may
     /// be too long for a subject.
     pub(crate) fn topic(&self, topic: &str) -> String {

@@ -28,6 +28,8 @@ pub(crate) struct ServerRun {
     pub(crate) schema: Schema,
     /// Whether the schema had the functions of `schema/batches.sql` when the node connected.
     pub(crate) has_batches: bool,
+    /// The same for `schema/online.sql`.
+    pub(crate) has_online: bool,
     pub(crate) began_at: SystemTime,
     /// When the node last asked for the server's time, and the time that the server returned.
     pub(crate) clock: Mutex<(Instant, SystemTime)>,

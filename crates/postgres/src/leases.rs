@@ -2,8 +2,10 @@
 //! can lose the last acquisitions. So each renewal sends the generation of the node's last granted acquisition, and the
 //! lease ends if the database has only an earlier generation.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases};
 use wingbeat_engine::Calls;
@@ -41,6 +43,28 @@ impl Leases for BrokerLeases {
     fn claim<'a>(&'a self, lease: u64, topic: &'a str) -> BoxFuture<'a, Result<Claim, AdapterError>> {
         let key = Sha256::digest(topic).to_vec();
         Box::pin(self.calls.call(async move |open| open.ownership.acquire(lease, key).await))
+    }
+
+    fn store_records(&self, records: Vec<(u8, Bytes)>) -> BoxFuture<'_, Result<(), AdapterError>> {
+        let (keys, bodies): (Vec<i64>, Vec<Vec<u8>>) =
+            records.into_iter().map(|(key, record)| (i64::from(key), record.to_vec())).unzip();
+        Box::pin(self.calls.call(async move |open| {
+            if !open.leases.run.has_online {
+                return Err("the schema needs an upgrade to version 4".into());
+            }
+            open.leases.commit("store_online", vec![keys.into(), bodies.into()]).await.map(drop)
+        }))
+    }
+
+    fn load_records(&self, keys: RangeInclusive<u8>) -> BoxFuture<'_, Result<Vec<Bytes>, AdapterError>> {
+        Box::pin(self.calls.call(async move |open| {
+            if !open.leases.run.has_online {
+                return Ok(vec![Bytes::new(); keys.len()]);
+            }
+            let arguments = vec![i64::from(*keys.start()).into(), i64::from(*keys.end()).into()];
+            let bodies: Vec<Vec<u8>> = open.leases.call("load_online", arguments).await?.get("bodies")?;
+            Ok(bodies.into_iter().map(Bytes::from).collect())
+        }))
     }
 
     fn release<'a>(&'a self, topic: &'a str, generation: u64) -> BoxFuture<'a, Result<(), AdapterError>> {

@@ -67,7 +67,7 @@ impl BrokerEngine {
         }
     }
 
-    async fn begin(&self, client: &Client, has_batches: bool) -> Result<SessionStart, Error> {
+    async fn begin(&self, client: &Client, version: i32) -> Result<SessionStart, Error> {
         let asked_at = Instant::now();
         let row = client.query_typed_one(&format!("CALL {}.commit_begin_session({VERSION})", self.schema), &[]).await?;
         let began_at: SystemTime = row.try_get("run_began_at")?;
@@ -80,7 +80,14 @@ impl BrokerEngine {
         let round_trip = RoundTrip::default();
         let had_leases: bool = row.try_get("had_leases")?;
         Ok(SessionStart {
-            run: ServerRun { schema: self.schema.clone(), has_batches, began_at, clock: clock_at, round_trip },
+            run: ServerRun {
+                schema: self.schema.clone(),
+                has_batches: version >= 3,
+                has_online: version >= 4,
+                began_at,
+                clock: clock_at,
+                round_trip,
+            },
             old_packet: row.try_get("old_packet")?,
             last_packet: row.try_get("last_packet")?,
             restarted_for: had_leases.then(|| clock.duration_since(began_at).unwrap_or_default()),
@@ -110,8 +117,8 @@ impl Engine for BrokerEngine {
         let leases = async { if session.has_leases() { open().await.map(Some) } else { Ok(None) } };
         let (packets, log, leases) = tokio::try_join!(open(), open(), leases)?;
         let prepare = async {
-            let has_batches = self.installer.prepare(&packets).await?;
-            self.begin(&packets, has_batches).await.map_err(|error| self.advise(error))
+            let version = self.installer.prepare(&packets).await?;
+            self.begin(&packets, version).await.map_err(|error| self.advise(error))
         };
         let SessionStart { run, old_packet, last_packet, restarted_for } =
             in_time(TIMEOUT, prepare).await.map_err(ConnectError::Unreachable)??;

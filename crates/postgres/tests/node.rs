@@ -20,6 +20,8 @@ pub(crate) const VERSION_1: &str = include_str!("schema-1.sql");
 /// Turns the current schema into version 2.
 pub(crate) const BACK_TO_VERSION_2: &str = "
     DROP ROUTINE wingbeat.append_entries, wingbeat.commit_append_entries, wingbeat.trim_log, wingbeat.commit_trim_log;
+    DROP ROUTINE wingbeat.store_online, wingbeat.commit_store_online, wingbeat.load_online;
+    DROP TABLE wingbeat.online;
     CREATE OR REPLACE FUNCTION wingbeat.version() RETURNS integer LANGUAGE sql AS 'SELECT 2';";
 
 /// The guide's statements that grant this role privileges on the schema and its functions, but not another role.

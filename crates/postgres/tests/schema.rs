@@ -90,7 +90,7 @@ async fn a_node_accepts_a_later_version_but_no_earlier_one() {
     let Some(server) = Server::postgres("") else { return };
     let sql = Sql::connect(&server.url()).await;
     sql.run(&Postgres::connect("").schema().unwrap()).await;
-    for (version, is_accepted) in [(0, false), (4, true)] {
+    for (version, is_accepted) in [(0, false), (5, true)] {
         sql.run(&format!(
             "CREATE OR REPLACE FUNCTION wingbeat.version() RETURNS int LANGUAGE sql AS 'SELECT {version}'"
         ))

@@ -18,11 +18,14 @@
 //! A stored hash may also have the fields `server` and `next_server`, which the script ignores.
 
 use std::collections::HashMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
+use redis::{Cmd, FromRedisValue};
 use tokio::time::sleep_until;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases};
 use wingbeat_engine::Calls;
@@ -92,6 +95,23 @@ impl BrokerLeases {
         });
         call.await
     }
+
+    /// Begins the command `name` for the hash of the records.
+    fn records_command(&self, name: &str) -> Cmd {
+        let mut command = redis::cmd(name);
+        command.arg(self.calls.engine().names.online());
+        command
+    }
+
+    async fn query<T: FromRedisValue + Send + 'static>(&self, command: Cmd) -> Result<T, AdapterError> {
+        let call = self.calls.call(move |connection| async move {
+            let mut line = connection.lines.leases.clone();
+            let answer = tokio::spawn(async move { command.query_async::<T>(&mut line).await }).await?;
+            let value = answer.map_err(|error| connection.handle_error(error))?;
+            Ok(value)
+        });
+        call.await
+    }
 }
 
 impl Leases for BrokerLeases {
@@ -124,6 +144,39 @@ impl Leases for BrokerLeases {
                 "held" => Claim::Held { node: value },
                 _ => Claim::NoLease,
             })
+        })
+    }
+
+    fn store_records(&self, records: Vec<(u8, Bytes)>) -> BoxFuture<'_, Result<(), AdapterError>> {
+        Box::pin(async move {
+            // The removals come first, because a full Redis accepts only them.
+            let (removed, written): (Vec<_>, Vec<_>) = records.into_iter().partition(|(_, record)| record.is_empty());
+            if !removed.is_empty() {
+                let mut command = self.records_command("HDEL");
+                for (key, _) in removed {
+                    command.arg(key.to_string());
+                }
+                self.query::<()>(command).await?;
+            }
+            if !written.is_empty() {
+                let mut command = self.records_command("HSET");
+                for (key, record) in written {
+                    command.arg(key.to_string()).arg(&record[..]);
+                }
+                self.query::<()>(command).await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn load_records(&self, keys: RangeInclusive<u8>) -> BoxFuture<'_, Result<Vec<Bytes>, AdapterError>> {
+        Box::pin(async move {
+            let mut command = self.records_command("HMGET");
+            for key in keys {
+                command.arg(key.to_string());
+            }
+            let records: Vec<Option<Vec<u8>>> = self.query(command).await?;
+            Ok(records.into_iter().map(|record| record.unwrap_or_default().into()).collect())
         })
     }
 

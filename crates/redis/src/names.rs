@@ -77,6 +77,11 @@ impl BrokerNames {
         format!("{}:leases", self.prefix)
     }
 
+    /// The key of the hash with the records of online reports. Its fields are the records' keys, in decimal.
+    pub(crate) fn online(&self) -> String {
+        format!("{}:online", self.prefix)
+    }
+
     /// A Redis channel without subscribers, on which the node publishes to test its connection and its permissions.
     pub(crate) fn probe_channel(&self) -> String {
         format!("{}{}:nobody", self.prefix, self.database)

@@ -21,6 +21,7 @@ use super::calls::ReportAttempt;
 use super::link::{CONFIRM_TIMEOUT, OnlineLink};
 use super::node::{OnlineNode, Standing};
 use super::output::OnlineLogLine;
+use super::records::{RecordAnswer, RecordRequest};
 use super::steps::{self, OnlineIo};
 use super::{OnlineService, Retry, reporter};
 use crate::history::{Moment, now};
@@ -31,11 +32,11 @@ use crate::times::ONLINE_TICK;
 /// How long a shutdown waits for calls of the reporter, and then for the broker.
 const LEAVE_PATIENCE: Duration = Duration::from_secs(2);
 
-/// Divides the time that a shutdown has left. The wait for the reporter and the wait for the broker each get at most
-/// one share.
+/// Divides the time that a shutdown has left. The waits for the reporter, for the store and for the end of the lease
+/// each get at most one share.
 const LEAVE_SHARES: u32 = 3;
 
-/// The time between two warnings that the queue is full.
+/// The time between two warnings that the queue is full, or that the broker does not store the records.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// The arguments of [`OnlineNode::list`], and the channel for its result.
@@ -53,7 +54,10 @@ pub(super) struct OnlineDriver {
     calls: JoinSet<(ReportAttempt, Result<(), Retry>)>,
     /// The one task that finds out whether the broker has the queued changes, while it runs.
     confirmation: JoinSet<bool>,
+    /// The one request for the broker's records, while it runs.
+    record_request: JoinSet<RecordAnswer>,
     full_log: LogThrottle,
+    unstored_log: LogThrottle,
 }
 
 impl OnlineDriver {
@@ -65,7 +69,9 @@ impl OnlineDriver {
             state_file,
             calls: JoinSet::new(),
             confirmation: JoinSet::new(),
+            record_request: JoinSet::new(),
             full_log: LogThrottle::new(WARN_EVERY),
+            unstored_log: LogThrottle::new(WARN_EVERY),
         }
     }
 
@@ -95,6 +101,7 @@ impl OnlineDriver {
                 self.node.set_storing(false);
             }
         }
+        let _ = timeout(patience, self.complete_records()).await;
         steps::leave(&mut self);
         if let Some(link) = service.link.get().filter(|link| link.is_connected()) {
             let _ = timeout(patience, link.election.keeper.resign()).await;
@@ -111,6 +118,10 @@ impl OnlineDriver {
                     if is_confirmed {
                         self.node.handle_confirmed();
                     }
+                }
+                Some(Ok(answer)) = self.record_request.join_next() => {
+                    self.node.handle_record_answer(answer);
+                    steps::begin_confirmation(self);
                 }
                 _ = ticks.tick() => {
                     self.handle_tick(workers);
@@ -143,6 +154,15 @@ impl OnlineDriver {
         }
     }
 
+    /// Stores the rest of the ledger in the broker, in case no other node takes over.
+    async fn complete_records(&mut self) {
+        steps::begin_stop(self);
+        while let Some(Ok(answer)) = self.record_request.join_next().await {
+            self.node.handle_record_answer(answer);
+            steps::request_records(self);
+        }
+    }
+
     fn handle_tick(&mut self, workers: &Workers) {
         let service = self.service.clone();
         steps::tick(self, || {
@@ -160,6 +180,9 @@ impl OnlineDriver {
 
     /// Allows the calls for all queued changes, once the broker has these changes. Cancel-safe.
     async fn confirm(&mut self) {
+        if let Some(Ok(answer)) = self.record_request.join_next().await {
+            self.node.handle_record_answer(answer);
+        }
         // Cancel the running confirmation, because it may have begun before some changes were sent.
         self.confirmation = JoinSet::new();
         steps::begin_confirmation(self);
@@ -201,6 +224,7 @@ impl OnlineIo for OnlineDriver {
         }
         let Some(link) = self.service.link.get() else { return };
         self.node.output.max_message_bytes = link.max_message_bytes();
+        self.node.output.max_record_bytes = link.max_record_bytes();
         for envelope in link.inbox.lock().take_waiting() {
             if let Err(error) = self.node.handle_message(envelope.origin(), envelope.payload()) {
                 warn_throttled!(node = envelope.origin(), error, "ignoring a message about who is online");
@@ -221,6 +245,7 @@ impl OnlineIo for OnlineDriver {
             match line {
                 OnlineLogLine::Reporting => tracing::info!("{line}"),
                 OnlineLogLine::QueueFull(_) if self.full_log.admit().is_none() => {}
+                OnlineLogLine::NotStored(_) if self.unstored_log.admit().is_none() => {}
                 _ => tracing::warn!("{line}"),
             }
         }
@@ -240,6 +265,16 @@ impl OnlineIo for OnlineDriver {
 
     fn is_confirming(&self) -> bool {
         !self.confirmation.is_empty()
+    }
+
+    fn request_records(&mut self, request: RecordRequest) {
+        let service = self.service.clone();
+        self.record_request.spawn(async move {
+            match service.link.get() {
+                Some(link) => link.request_records(request).await,
+                None => Ok(Vec::new()),
+            }
+        });
     }
 
     fn ask_broker(&mut self) {

@@ -9,6 +9,7 @@ use wingbeat_phoenix::PayloadRef;
 
 use super::election::Election;
 use super::node::Standing;
+use super::records::{MAX_RECORD_BYTES, RecordAnswer, RecordRequest};
 use crate::cluster::{Cluster, Inbox, Subsystem};
 
 /// The topic of the envelopes. Their receivers ignore it.
@@ -16,6 +17,15 @@ const TOPIC: &str = "phx_online";
 
 /// The largest message to other nodes, in bytes. Longer messages would delay the broadcasts behind them.
 const MAX_MESSAGE_BYTES: usize = 256 << 10;
+
+/// All 256 records may take a quarter as much space as the shared log, whose share follows the size of the broker.
+const RECORDS_PER_SHARE: usize = 4 * 256;
+
+/// The size that a record may have even in the smallest broker.
+const MIN_RECORD_BYTES: usize = 1 << 10;
+
+/// How many records one request loads. A larger answer would delay the renewal of the lease.
+const RECORDS_PER_LOAD: u8 = 16;
 
 pub(super) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -44,6 +54,25 @@ impl OnlineLink {
 
     pub(super) fn max_message_bytes(&self) -> usize {
         self.cluster.max_payload_bytes(Subsystem::Online, TOPIC).min(MAX_MESSAGE_BYTES)
+    }
+
+    pub(super) fn max_record_bytes(&self) -> usize {
+        let of_broker = self.cluster.nodes().share_bytes().map_or(usize::MAX, |bytes| bytes / RECORDS_PER_SHARE);
+        of_broker.clamp(MIN_RECORD_BYTES, MAX_RECORD_BYTES).min(self.max_message_bytes())
+    }
+
+    pub(super) async fn request_records(&self, request: RecordRequest) -> RecordAnswer {
+        let keeper = &self.election.keeper;
+        let mut loaded = Vec::new();
+        match request {
+            RecordRequest::Store(records) => keeper.store_records(records).await?,
+            RecordRequest::Load => {
+                for first in (0..=u8::MAX).step_by(RECORDS_PER_LOAD.into()) {
+                    loaded.extend(keeper.load_records(first..=first + (RECORDS_PER_LOAD - 1)).await?);
+                }
+            }
+        }
+        Ok(loaded)
     }
 
     /// Sends to the node `to`, or to all nodes. During an outage, drops the message, so that the adapter's queue has

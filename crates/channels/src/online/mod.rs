@@ -28,6 +28,8 @@
 //                ▲                         ▲
 //                └── link: other nodes ── copies
 //
+// The broker keeps the ledger in its `records`, for the time when no node runs.
+//
 // `node` joins the parts that do no IO. The `driver` runs its `steps` in a server, and the `simulation` in tests.
 
 mod calls;
@@ -42,6 +44,7 @@ mod ledger;
 mod link;
 mod node;
 mod output;
+mod records;
 mod reporter;
 mod service;
 #[cfg(test)]

@@ -13,6 +13,8 @@ pub(super) struct OnlineOutput {
     pub(super) log_lines: Vec<OnlineLogLine>,
     /// The size of the largest message that the driver can send.
     pub(super) max_message_bytes: usize,
+    /// The size of the largest record that the node may store in the broker.
+    pub(super) max_record_bytes: usize,
 }
 
 /// Something that an operator should know.
@@ -26,6 +28,18 @@ pub(super) enum OnlineLogLine {
     OtherLedger(usize),
     #[error("the last node shuts down: the online reports that still wait are lost, for {0} users")]
     QueueLost(usize),
+    #[error(
+        "cannot store the list of online users in the broker ({0}): if all nodes stop, some users may never be \
+         reported offline"
+    )]
+    NotStored(String),
+    #[error(
+        "the list of online users exceeds its space in the broker: if all nodes stop, some users may never be \
+         reported offline"
+    )]
+    PartlyStored,
+    #[error("cannot load the list of online users from the broker: some users may never be reported offline")]
+    NotLoaded,
     #[error("the clock is {seconds} s behind the last online report: the backend may ignore new reports as outdated")]
     ClockBehind { seconds: u64 },
 }

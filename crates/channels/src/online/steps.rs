@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 
 use super::node::{OnlineNode, Standing};
+use super::records::RecordRequest;
 use crate::history::Moment;
 use crate::presence::PresenceKey;
 
@@ -32,6 +33,9 @@ pub(super) trait OnlineIo {
 
     /// Asks whether the broker has all sent messages. If so, [`OnlineNode::handle_confirmed`] must follow.
     fn ask_broker(&mut self);
+
+    /// Sends a request for the broker's records. [`OnlineNode::handle_record_answer`] must follow.
+    fn request_records(&mut self, request: RecordRequest);
 }
 
 /// Runs one tick. `take_changes` says for some users whether they have a socket on this node.
@@ -46,7 +50,25 @@ pub(super) fn tick(io: &mut impl OnlineIo, take_changes: impl FnOnce() -> HashMa
         io.cancel_calls();
     }
     io.publish_state();
+    request_records(io);
     io.send();
+}
+
+/// Sends the node's next request for the broker's records, if it has one.
+pub(super) fn request_records(io: &mut impl OnlineIo) {
+    let standing = io.standing();
+    if let Some(request) = io.node().poll_record_request(standing) {
+        io.request_records(request);
+    }
+}
+
+/// Ends the reports, and begins to complete the records. Call [`request_records`] after each answer, and [`leave`] when
+/// no request is left.
+pub(super) fn begin_stop(io: &mut impl OnlineIo) {
+    io.cancel_calls();
+    let moment = io.moment();
+    io.node().begin_stop(moment.wall);
+    request_records(io);
 }
 
 /// Asks whether the broker has the queued changes. That takes round trips, in which ticks and calls must go on.

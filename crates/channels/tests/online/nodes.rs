@@ -215,13 +215,23 @@ async fn reports_continue_after_the_broker_has_lost_its_leases() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restart_of_all_nodes_repeats_online_and_loses_offline() {
+async fn a_restart_of_all_nodes_reports_only_who_stays_away() {
     let mut world = two_nodes().await;
     world.drain(0).await;
     world.drain(1).await;
     let node = world.start();
     world.connect(node, "ann").await;
-    assert_eq!([world.reports_after(5.0).await, world.reports_after(60.0).await], ["+ann", ""]);
+    assert_eq!(world.reports_after(60.0).await, "-amy -ben -bob");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_crash_of_all_nodes_reports_who_stays_away_and_repeats_who_returns() {
+    let mut world = two_nodes().await;
+    world.kill(0);
+    world.kill(1);
+    let node = world.start();
+    world.connect(node, "ann").await;
+    assert_eq!(world.reports_after(60.0).await, "-amy +ann -ben -bob");
 }
 
 #[tokio::test(start_paused = true)]

@@ -50,8 +50,8 @@ impl Installer {
         Self { schema, state: InstallState::MayInstall.into() }
     }
 
-    /// Returns whether the schema has the functions of `batches.sql`.
-    pub(crate) async fn prepare(&self, client: &Client) -> Result<bool, ConnectError> {
+    /// Returns the version of the schema.
+    pub(crate) async fn prepare(&self, client: &Client) -> Result<i32, ConnectError> {
         let schema = &self.schema;
         let Inspection { version, distrust, strangers } = self.inspect(client).await?;
         match (distrust, version) {
@@ -68,22 +68,31 @@ impl Installer {
             }
         }
         *self.state.lock() = InstallState::Installed;
-        Ok(version != Some(MIN_VERSION) || self.add_batches(client).await)
+        match version {
+            Some(old @ MIN_VERSION..VERSION) => Ok(self.try_upgrade(client, old).await),
+            Some(current @ VERSION..) => Ok(current),
+            _ => Ok(VERSION),
+        }
     }
 
-    /// Tries to upgrade a schema that the node can also use as it is. This adds no table, so it harms no publication.
-    async fn add_batches(&self, client: &Client) -> bool {
+    /// Tries to upgrade a schema that the node can also use as it is. Returns the version that it has afterward.
+    async fn try_upgrade(&self, client: &Client, old: i32) -> i32 {
         let schema = &self.schema;
-        let upgraded = client.batch_execute(&schema.sql()).await.map_err(classify);
+        let upgraded = client.batch_execute(&(CHECK_PUBLICATIONS.to_owned() + &schema.sql())).await.map_err(classify);
+        let other_costs = if old == MIN_VERSION {
+            ", the shared log takes more space, and calls with an Idempotency-Key are slow"
+        } else {
+            ""
+        };
         match &upgraded {
             Ok(()) => tracing::info!(%schema, version = VERSION, "the schema in PostgreSQL is ready"),
             Err(error) => tracing::warn!(
-                "expected version {VERSION} of the schema {schema}, got {MIN_VERSION}, and this node cannot upgrade it \
-                 ({error}): the shared log takes more space, and calls with an Idempotency-Key are slow; run the SQL \
+                "expected version {VERSION} of the schema {schema}, got {old}, and this node cannot upgrade it \
+                 ({error}): the list of online users is lost if all nodes stop{other_costs}; run the SQL \
                  that `wingbeat postgres schema` prints, and restart the nodes"
             ),
         }
-        upgraded.is_ok()
+        if upgraded.is_ok() { VERSION } else { old }
     }
 
     async fn inspect(&self, client: &Client) -> Result<Inspection, ConnectError> {

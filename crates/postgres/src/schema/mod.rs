@@ -12,6 +12,7 @@ pub(crate) use self::installer::Installer;
 
 const SCRIPT: &str = include_str!("script.sql");
 const BATCHES: &str = include_str!("batches.sql");
+const ONLINE: &str = include_str!("online.sql");
 const RIGHTS: &str = include_str!("rights.sql");
 const INSPECTION: &str = include_str!("inspection.sql");
 
@@ -30,9 +31,9 @@ const PARTS: [&str; 8] = [
 const DEFAULT: &str = "wingbeat";
 
 /// The version of the schema that this release creates.
-pub(crate) const VERSION: i32 = 3;
+pub(crate) const VERSION: i32 = 4;
 
-/// The oldest version that this release can use. It lacks only the functions of `batches.sql`.
+/// The oldest version that this release can use. It lacks only `batches.sql` and `online.sql`.
 const MIN_VERSION: i32 = 2;
 
 /// PostgreSQL cuts names after 63 bytes, so longer cluster names could share a schema.
@@ -60,7 +61,7 @@ impl Schema {
     pub(crate) fn sql(&self) -> String {
         let script =
             SCRIPT.replace("{inspection}", INSPECTION).replace("{rights}", RIGHTS).replace("{batches}", BATCHES);
-        self.rename(&script.replace("{parts}", &PARTS.join("\n")))
+        self.rename(&script.replace("{online}", ONLINE).replace("{parts}", &PARTS.join("\n")))
     }
 
     fn rename(&self, sql: &str) -> String {

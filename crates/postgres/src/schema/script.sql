@@ -1,5 +1,6 @@
--- Creates the schema of a Wingbeat cluster in version 3, or upgrades an earlier version while nodes run. If the database
--- already has version 3, it only revokes rights that are unsafe. It needs PostgreSQL 13 or later.
+-- Creates the schema of a Wingbeat cluster in version 4, or upgrades an earlier version while nodes run. If the database
+-- already has version 4, it only revokes rights that are unsafe, and grants those that backups need. It needs
+-- PostgreSQL 13 or later.
 --
 -- Applications call `broadcast` and `disconnect`, and operators call `reset`. The other functions are for nodes. Each
 -- request of a node is a single statement, so it works through a pooler.
@@ -30,7 +31,7 @@ IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = btrim('wingbeat', '"')) 
 END IF;
 EXECUTE inspection INTO old_version, creator, distrust, strangers;
 
-IF distrust IS NULL AND (coalesce(old_version, 1) IN (1, 2) OR old_version = 3 AND pg_has_role(creator, 'MEMBER')) THEN
+IF distrust IS NULL AND (coalesce(old_version, 1) IN (1, 2, 3) OR old_version = 4 AND pg_has_role(creator, 'MEMBER')) THEN
 -- All objects have one owner, also if a superuser runs the upgrade.
 IF creator <> current_user THEN
   PERFORM set_config('role', creator, true);
@@ -40,8 +41,11 @@ old_functions := ARRAY(SELECT oid FROM pg_proc WHERE pronamespace = 'wingbeat'::
 IF coalesce(old_version, 1) = 1 THEN
 {parts}END IF;
 
-IF old_version IS DISTINCT FROM 3 THEN
+IF coalesce(old_version, 1) < 3 THEN
 {batches}END IF;
+
+IF old_version IS DISTINCT FROM 4 THEN
+{online}END IF;
 
 {rights}
 EXECUTE inspection INTO old_version, creator, distrust, strangers;

@@ -2,10 +2,12 @@
 //! [`Leases`].
 
 use std::collections::HashMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -17,6 +19,7 @@ pub(super) struct HubOwners {
     /// By the id of a lease: the name of its node, and the time at which it expires.
     leases: HashMap<u64, (Arc<str>, Instant)>,
     topics: HashMap<String, TopicOwner>,
+    records: HashMap<u8, Bytes>,
     generation: u64,
     epoch: u64,
 }
@@ -32,6 +35,7 @@ impl HubOwners {
     pub(super) fn begin_epoch(&mut self) {
         self.leases.clear();
         self.topics.clear();
+        self.records.clear();
         self.epoch += 1;
     }
 
@@ -101,6 +105,14 @@ impl Leases for HubLeases {
 
     fn claim<'a>(&'a self, lease: u64, topic: &'a str) -> BoxFuture<'a, Result<Claim, AdapterError>> {
         self.answer(move |owners| owners.acquire(lease, topic))
+    }
+
+    fn store_records(&self, records: Vec<(u8, Bytes)>) -> BoxFuture<'_, Result<(), AdapterError>> {
+        self.answer(move |owners| owners.records.extend(records))
+    }
+
+    fn load_records(&self, keys: RangeInclusive<u8>) -> BoxFuture<'_, Result<Vec<Bytes>, AdapterError>> {
+        self.answer(move |owners| keys.map(|key| owners.records.get(&key).cloned().unwrap_or_default()).collect())
     }
 
     fn release<'a>(&'a self, topic: &'a str, generation: u64) -> BoxFuture<'a, Result<(), AdapterError>> {

@@ -7,10 +7,12 @@
 //! renewals fail or are late. A *drain* is the orderly shutdown of a node.
 
 use std::convert::Infallible;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use wingbeat_base::{OutageCauses, random_u64};
@@ -89,6 +91,16 @@ impl LeaseKeeper {
     /// The broker has failed, or has not answered in time.
     pub async fn release(&self, topic: &str, generation: u64) -> Result<(), String> {
         request(self.leases.release(topic, generation)).await
+    }
+
+    /// See [`Leases::store_records`].
+    pub(crate) async fn store_records(&self, records: Vec<(u8, Bytes)>) -> Result<(), String> {
+        self.request_if_connected(|| self.leases.store_records(records)).await
+    }
+
+    /// See [`Leases::load_records`].
+    pub(crate) async fn load_records(&self, keys: RangeInclusive<u8>) -> Result<Vec<Bytes>, String> {
+        self.request_if_connected(|| self.leases.load_records(keys)).await
     }
 
     /// Ends the lease as soon as nothing uses it, so that other nodes can acquire its topics at once. Returns whether
@@ -262,8 +274,6 @@ async fn wake_in_doubt(lease: &Lease, wake: impl Fn()) -> Infallible {
 #[cfg(test)]
 mod tests {
     use std::ops::Range;
-
-    use bytes::Bytes;
 
     use super::*;
     use crate::cluster::{BoxFuture, Inbound};

@@ -4,6 +4,9 @@
 mod keeper;
 mod lease;
 
+use std::ops::RangeInclusive;
+
+use bytes::Bytes;
 pub use keeper::{LeaseKeeper, LeaseState};
 pub use lease::Lease;
 
@@ -60,6 +63,28 @@ pub trait Leases: Send + Sync + 'static {
     /// # Errors
     /// Returns an error if the broker is unreachable.
     fn release<'a>(&'a self, topic: &'a str, generation: u64) -> BoxFuture<'a, Result<(), AdapterError>>;
+
+    /// Replaces the cluster's records that have these keys. The default returns an error, in which case the list of
+    /// [online users](crate::online) is lost when all nodes stop.
+    ///
+    /// A record has up to 64 KiB, belongs to no lease, and never expires. An empty record is the same as a missing one,
+    /// and storing it should work even while the broker is full.
+    ///
+    /// # Errors
+    /// Returns an error if the broker is unreachable or full. It may have stored some of the records.
+    fn store_records(&self, records: Vec<(u8, Bytes)>) -> BoxFuture<'_, Result<(), AdapterError>> {
+        let _ = records;
+        Box::pin(std::future::ready(Err(AdapterError::Engine("the adapter lacks `Leases::store_records`".into()))))
+    }
+
+    /// Returns one [record](Self::store_records) for each of the `keys`, in their order. The default returns empty
+    /// records.
+    ///
+    /// # Errors
+    /// Returns an error if the broker is unreachable.
+    fn load_records(&self, keys: RangeInclusive<u8>) -> BoxFuture<'_, Result<Vec<Bytes>, AdapterError>> {
+        Box::pin(std::future::ready(Ok(vec![Bytes::new(); keys.len()])))
+    }
 }
 
 /// The result of [`Leases::claim`].

@@ -161,6 +161,11 @@ impl Nodes {
         }
     }
 
+    /// The size of the shared log that this node relies on, once it has chosen one.
+    pub(crate) fn share_bytes(&self) -> Option<usize> {
+        self.roster.read().own.share_bytes
+    }
+
     /// The largest size of the shared log that another running node relies on, or 0.
     pub(super) fn largest_share_bytes(&self) -> usize {
         self.roster.read().others().filter_map(|(_, node)| node.share_bytes).max().unwrap_or(0)

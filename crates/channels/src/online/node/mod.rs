@@ -11,12 +11,13 @@
 //! records who is reported online and which reports are queued. `Differences` has the users whose real state differs
 //! from the ledger. A node needs a *lease* from the broker to run for election.
 
+mod restart;
 mod storing;
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Bound;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use wingbeat_phoenix::Payload;
 use wingbeat_transport::hooks::{QueueAccount, ServerMemory};
@@ -28,6 +29,7 @@ use super::copies::{LedgerEffect, LedgerReplica};
 use super::differences::Differences;
 use super::ledger::LedgerEntry;
 use super::output::{OnlineLogLine, OnlineOutput};
+use super::records::LedgerRecords;
 use crate::history::Moment;
 use crate::presence::{PresenceKey, Replica};
 use crate::times::{LEASE_DURATION, ONLINE_TICK};
@@ -67,6 +69,8 @@ pub(super) struct OnlineNode {
     lease: Option<u64>,
     connected: ConnectedUsers,
     copies: LedgerReplica,
+    /// `None` without a broker.
+    records: Option<LedgerRecords>,
     /// The size of the queued reports at the last tick.
     account: QueueAccount,
     differences: Differences,
@@ -95,6 +99,8 @@ struct Reporting {
     unconfirmed: Vec<PresenceKey>,
     /// Those of them whose change was sent before the running confirmation began.
     confirming: Vec<PresenceKey>,
+    /// The users who are online according to records that may be outdated.
+    doubted: BTreeSet<PresenceKey>,
 }
 
 impl OnlineNode {
@@ -106,6 +112,7 @@ impl OnlineNode {
             lease: None,
             connected: ConnectedUsers::new(replica, has_cluster),
             copies: LedgerReplica::new(has_cluster),
+            records: has_cluster.then(LedgerRecords::default),
             account: QueueAccount::default(),
             differences: Differences::new(offline_after),
             role: ReportingRole::Following,
@@ -187,7 +194,7 @@ impl OnlineNode {
 
         self.watch_broker(standing.lease);
         let complete_until = self.lease.and(self.connected.complete_until(self.now));
-        self.update_role(standing.generation, complete_until);
+        self.update_role(standing.generation, complete_until, moment.wall);
 
         if let ReportingRole::Reporting(reporting) = &mut self.role
             && let Some(complete_until) = complete_until
@@ -209,7 +216,13 @@ impl OnlineNode {
                 self.random,
                 &mut self.output,
             );
+            if let Some(records) = &mut self.records {
+                for id in &queued {
+                    records.handle_changed(id, self.copies.ledger());
+                }
+            }
             reporting.unconfirmed.extend(queued);
+            self.resolve_doubts(moment.wall);
         }
         self.copies.handle_tick(self.term().is_some(), self.now, &mut self.output);
     }
@@ -223,6 +236,10 @@ impl OnlineNode {
     /// reporter wait for [`handle_confirmed`](Self::handle_confirmed).
     pub(super) fn begin_confirmation(&mut self) -> bool {
         let ReportingRole::Reporting(reporting) = &mut self.role else { return false };
+        // A user whom the reporter believes online should be in the records, in case all nodes crash.
+        if self.records.as_ref().is_some_and(LedgerRecords::is_storing) {
+            return false;
+        }
         reporting.confirming.append(&mut reporting.unconfirmed);
         !reporting.confirming.is_empty()
     }
@@ -248,6 +265,9 @@ impl OnlineNode {
         let ReportingRole::Reporting(reporting) = &mut self.role else { return };
         let Some(id) = reporting.calls.handle_result(attempt, result, (self.random)(), moment.instant) else { return };
         self.copies.write(LedgerEntry::Reported((*id).into()));
+        if let Some(records) = &mut self.records {
+            records.handle_changed(&id, self.copies.ledger());
+        }
         if !self.copies.ledger().queued(&id).is_empty() {
             reporting.unconfirmed.push(id);
         }
@@ -256,7 +276,8 @@ impl OnlineNode {
     /// Hands over to the other nodes. Call this last, when no call runs any more.
     pub(super) fn say_goodbye(&mut self) {
         let users = self.copies.ledger().waiting().len();
-        if users > 0 && self.is_alone() && self.copies.unstored.is_none() {
+        let is_stored = self.copies.unstored.is_some() || self.records.as_ref().is_some_and(LedgerRecords::is_sealed);
+        if users > 0 && self.is_alone() && !is_stored {
             self.output.log_lines.push(OnlineLogLine::QueueLost(users));
         }
         self.copies.say_goodbye(self.differences.arrivals.keys().cloned(), &mut self.output);
@@ -281,12 +302,15 @@ impl OnlineNode {
         if self.lease.is_none() {
             let is_starting = self.now < START_WITHIN && !self.is_ready;
             self.settled_from = self.now + if is_starting { LISTEN_FOR } else { LEASE_DURATION };
+            if let Some(records) = &mut self.records {
+                records.outdate_all();
+            }
         } else if (self.copies.has_begun() || self.now >= self.settled_from) && !self.copies.is_behind() {
             self.is_ready = true;
         }
     }
 
-    fn update_role(&mut self, generation: Option<u64>, complete_until: Option<Duration>) {
+    fn update_role(&mut self, generation: Option<u64>, complete_until: Option<Duration>, wall: SystemTime) {
         let generation = match generation {
             Some(generation) if !self.copies.is_behind() => generation,
             _ => {
@@ -298,12 +322,16 @@ impl OnlineNode {
             self.role = ReportingRole::Elected(self.now);
         }
         // Begin to report once this node has all changes that the other nodes had made by the time of the election.
-        if matches!(self.role, ReportingRole::Elected(at) if complete_until >= Some(at)) {
+        if let ReportingRole::Elected(at) = self.role
+            && complete_until >= Some(at)
+            && let Some(loaded) = self.take_loaded(at, wall)
+        {
             self.output.log_lines.push(OnlineLogLine::Reporting);
             let term = self.copies.begin(generation, (self.random)(), &mut self.output);
+            let doubted = self.restore(loaded);
             self.differences.find_all(&self.connected, self.copies.ledger(), self.now);
             let unconfirmed = self.copies.ledger().waiting().cloned().collect();
-            let reporting = Reporting { term, calls: Default::default(), unconfirmed, confirming: Vec::new() };
+            let reporting = Reporting { term, calls: Default::default(), unconfirmed, confirming: Vec::new(), doubted };
             self.role = ReportingRole::Reporting(Box::new(reporting));
         }
     }

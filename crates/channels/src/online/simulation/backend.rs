@@ -14,6 +14,8 @@ pub(super) struct Backend {
     pub(super) accepted: Vec<Change>,
     /// Whether a node or the network has failed since all was last settled.
     pub(super) has_seen_failure: bool,
+    /// Whether all nodes have crashed since then, so that the next one cannot know the last report of a user.
+    pub(super) has_lost_all_nodes: bool,
 }
 
 #[derive(Default)]
@@ -47,7 +49,8 @@ impl Backend {
             return check(self.has_seen_failure, OnlineRule::Once);
         }
         let is_opposite = change.is_online() != latest.as_ref().is_some_and(Change::is_online);
-        check(is_opposite && latest.as_ref().is_none_or(|it| it.time() < change.time()), OnlineRule::Order)?;
+        let is_expected = is_opposite || self.has_lost_all_nodes;
+        check(is_expected && latest.as_ref().is_none_or(|it| it.time() < change.time()), OnlineRule::Order)?;
         if change.is_online() {
             return Ok(());
         }
@@ -72,6 +75,7 @@ impl Backend {
     /// Call this when all is settled. What has happened before excuses no later report.
     pub(super) fn handle_settled(&mut self) -> Result<(), Broken> {
         let has_seen_failure = std::mem::take(&mut self.has_seen_failure);
+        self.has_lost_all_nodes = false;
         for (id, user) in &mut self.users {
             user.absences.clear();
             let is_reported = |at| user.latest.as_ref().is_some_and(|it| it.is_online() || millis(it) > at);

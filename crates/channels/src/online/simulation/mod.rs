@@ -15,6 +15,7 @@ const SCHEDULES: u64 = 200;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum OnlineRule {
     /// The reports of a user come one at a time, alternate between online and offline, and have growing times.
+    /// Only a crash of all nodes repeats a state with a new key.
     Order,
     /// Only a failure repeats a report, which then has the same key.
     Once,
@@ -22,7 +23,7 @@ enum OnlineRule {
     Absence,
     /// Only a failure hides a visit.
     Visit,
-    /// After each incident, the backend and the list of each node come to have exactly the connected users.
+    /// After each incident, the backend, the broker's records and the list of each node come to have exactly the connected users.
     Truth,
 }
 

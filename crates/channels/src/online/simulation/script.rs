@@ -1,5 +1,7 @@
 //! The events of a schedule: what the users do, and the incidents that befall the cluster meanwhile.
 
+use bytes::Bytes;
+
 use super::world::{Millis, Phase, STEP, World, chance, within};
 use super::{Broken, OnlineRule};
 use crate::online::Change;
@@ -21,7 +23,14 @@ enum Incident {
     /// The messages of one node are late.
     Stall,
     LostMessages,
+    /// The broker loses its leases and its records.
     LostLeases,
+    /// The broker stores no records for a while.
+    FullBroker,
+    /// All nodes shut down at about the same time, and new ones start.
+    Restart,
+    /// All nodes crash, and the records still have some users who are reported offline.
+    CrashOfAll,
 }
 
 /// Runs a schedule, and returns the reports that the backend has accepted.
@@ -32,7 +41,10 @@ pub(super) fn run(seed: u64) -> Result<Vec<Change>, Broken> {
     (0..[1, 2, 2, 3][pick(4)]).for_each(|_| script.world.start_node());
     script.until("a node reports", |world| world.nodes.iter().any(|node| node.state.term().is_some()))?;
     while incidents.is_empty() || chance(30) {
-        let incident = [Deploy, Deploy, Crash, Outage, Cut, Stall, LostMessages, LostLeases][pick(8)];
+        let all =
+            [Deploy, Deploy, Crash, Outage, Cut, Stall, LostMessages, LostLeases, FullBroker, Restart, CrashOfAll];
+        // After all nodes have stopped, only the clocks keep the times of the reports growing.
+        let incident = all[pick(if script.world.has_unsteady_clocks { all.len() - 2 } else { all.len() })];
         incidents.push((script.world.now, incident));
         script
             .play(incident)
@@ -45,6 +57,12 @@ fn pick(count: usize) -> usize {
     within(0..count as u64) as usize
 }
 
+fn stored_users(records: &[Bytes]) -> Vec<&'static str> {
+    let parts = records.iter().filter(|record| !record.is_empty()).map(|record| String::from_utf8_lossy(record));
+    let text: String = parts.collect();
+    USERS.into_iter().filter(|id| text.contains(&format!("\"{id}\""))).collect()
+}
+
 struct Script {
     world: World,
     /// The node whose users may count as absent, because the others give it up.
@@ -54,7 +72,9 @@ struct Script {
 impl Script {
     fn play(&mut self, incident: Incident) -> Result<(), Broken> {
         self.world.failing_calls = [0, 0, 50][pick(3)];
-        self.world.backend.has_seen_failure = !matches!(incident, Incident::Deploy | Incident::Stall);
+        self.world.backend.has_seen_failure =
+            !matches!(incident, Incident::Deploy | Incident::Stall | Incident::FullBroker);
+        let earlier_records = self.world.records.clone();
         self.bustle(within(1_000..3_000))?;
         let now = self.world.now;
         let count = self.world.nodes.len();
@@ -76,6 +96,9 @@ impl Script {
             Incident::Stall => self.world.nodes[pick(count)].stalled_until = now + lasts,
             Incident::LostMessages => self.world.lost_messages = 20,
             Incident::LostLeases => self.world.lose_leases(),
+            Incident::FullBroker => self.world.is_full = true,
+            Incident::Restart => self.replace_all(None)?,
+            Incident::CrashOfAll => self.replace_all(Some(earlier_records))?,
         }
         self.bustle(lasts)?;
         self.settle()
@@ -95,6 +118,33 @@ impl Script {
             self.until("the old node ends", |world| world.nodes.iter().all(|node| node.phase == Phase::Serving))?;
         }
         self.bustle(within(0..1_000))?;
+        users.into_iter().filter(|_| chance(70)).for_each(|id| self.connect(id));
+        Ok(())
+    }
+
+    /// Ends all nodes, and then starts new ones, to which most users connect again. With `earlier_records`, the nodes
+    /// crash, and the broker misses the removals since then.
+    fn replace_all(&mut self, earlier_records: Option<Vec<Bytes>>) -> Result<(), Broken> {
+        let users: Vec<_> =
+            self.world.nodes.iter_mut().flat_map(|node| node.open.drain(..)).map(|(id, _)| id).collect();
+        USERS.into_iter().for_each(|id| self.tell_backend(id));
+        if let Some(earlier_records) = earlier_records {
+            self.world.nodes.clear();
+            self.world.backend.has_lost_all_nodes = true;
+            for (record, earlier) in self.world.records.iter_mut().zip(earlier_records) {
+                if record.is_empty() {
+                    *record = earlier;
+                }
+            }
+        }
+        while self.world.nodes.iter().any(|node| node.phase == Phase::Serving) {
+            for node in self.world.nodes.iter_mut().filter(|node| node.phase == Phase::Serving && chance(10)) {
+                node.phase = Phase::Closed;
+            }
+            self.world.step()?;
+        }
+        self.until("all nodes end", |world| world.nodes.is_empty())?;
+        (0..=pick(2)).for_each(|_| self.world.start_node());
         users.into_iter().filter(|_| chance(70)).for_each(|id| self.connect(id));
         Ok(())
     }
@@ -145,6 +195,7 @@ impl Script {
     fn settle(&mut self) -> Result<(), Broken> {
         self.world.failing_calls = 0;
         self.world.lost_messages = 0;
+        self.world.is_full = false;
         let has_socket = |id: &&str| self.world.nodes.iter().flat_map(|node| &node.open).any(|(other, _)| other == id);
         let connected: Vec<_> = USERS.into_iter().filter(has_socket).collect();
         let mut wrong_at = self.world.now;
@@ -153,6 +204,7 @@ impl Script {
             let is_true = |list: Vec<std::sync::Arc<str>>| list.iter().map(|id| &**id).eq(connected.iter().copied());
             let is_right = states.clone().any(|state| state.term().is_some())
                 && world.backend.online() == connected
+                && stored_users(&world.records) == connected
                 && states.all(|state| state.is_settled() && state.list(None, usize::MAX).is_some_and(is_true));
             wrong_at = if is_right { wrong_at } else { world.now };
             world.now >= wrong_at + 1_000

@@ -1,4 +1,4 @@
-//! Simulates the clock, the network, the broker's leases, and the calls of the backend.
+//! Simulates the clock, the network, the broker's leases and records, and the calls of the backend.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
+use bytes::Bytes;
 use wingbeat_base::SeededRandom;
 use wingbeat_phoenix::Payload;
 
@@ -19,6 +20,7 @@ use crate::online::calls::ReportCall;
 use crate::online::election::Candidacy;
 use crate::online::link::CONFIRM_TIMEOUT;
 use crate::online::node::{OnlineNode, Standing};
+use crate::online::records::{MAX_RECORD_BYTES, RecordRequest};
 use crate::online::sockets::{OnlineSocket, Sockets};
 use crate::online::steps::{self, OnlineIo};
 use crate::presence::Replica;
@@ -60,12 +62,16 @@ pub(super) struct World {
     /// The shares of the backend's calls that fail, and of the messages that are lost, in percent.
     pub(super) failing_calls: u64,
     pub(super) lost_messages: u64,
+    /// The broker's records, by their keys.
+    pub(super) records: Vec<Bytes>,
+    /// Whether the broker refuses records that are not empty.
+    pub(super) is_full: bool,
     /// The lease that has won the election, and when it expires.
     winner: Option<(u64, Millis)>,
     begun_at: Instant,
     /// Whether each reading of a wall clock is up to a minute ahead. Most schedules have exact clocks, because the
     /// backend needs true times to notice an early report.
-    has_unsteady_clocks: bool,
+    pub(super) has_unsteady_clocks: bool,
 }
 
 pub(super) struct Node {
@@ -85,6 +91,8 @@ pub(super) struct Node {
     /// How many messages were ever added to `sent`.
     sent_count: usize,
     confirmation: Option<Confirmation>,
+    /// A request with the time at which the broker answers it.
+    record_request: Option<(Millis, RecordRequest)>,
     calls: Vec<(Millis, ReportCall, Result<(), Retry>)>,
     lease: Option<HeldLease>,
     candidacy: Candidacy,
@@ -99,6 +107,7 @@ pub(super) enum Phase {
     /// A drain has closed the connections.
     Closed,
     FinishingCalls,
+    CompletingRecords,
     /// The goodbye is on its way.
     Gone,
 }
@@ -125,6 +134,8 @@ impl World {
             backend,
             failing_calls: 0,
             lost_messages: 0,
+            records: vec![Bytes::new(); 256],
+            is_full: false,
             winner: None,
             begun_at: Instant::now(),
             has_unsteady_clocks: seed % 4 == 3,
@@ -135,6 +146,7 @@ impl World {
         let replica = Replica::new(&format!("{:x}", random()), self.now);
         let mut state = OnlineNode::new(replica.clone(), Duration::from_millis(OFFLINE_AFTER), true, random);
         state.output.max_message_bytes = MAX_MESSAGE_BYTES;
+        state.output.max_record_bytes = MAX_RECORD_BYTES;
         self.nodes.push(Node {
             name: replica.name,
             state,
@@ -148,6 +160,7 @@ impl World {
             tick_at: self.now + within(0..ms(ONLINE_TICK)),
             sent_count: 0,
             confirmation: None,
+            record_request: None,
             calls: Vec::new(),
             lease: None,
             candidacy: Candidacy::default(),
@@ -158,6 +171,7 @@ impl World {
 
     pub(super) fn lose_leases(&mut self) {
         self.winner = None;
+        self.records.fill(Bytes::new());
         self.nodes.iter_mut().flat_map(|node| &mut node.lease).for_each(|lease| lease.is_lost = true);
     }
 
@@ -172,6 +186,7 @@ impl World {
             self.nodes[index].moment = moment;
             self.carry_messages(index);
             self.serve_lease(index);
+            self.serve_records(index);
             if self.nodes[index].run() {
                 self.start_calls(index, moment)?;
             }
@@ -229,6 +244,32 @@ impl World {
         }
     }
 
+    fn serve_records(&mut self, index: usize) {
+        let now = self.now;
+        let node = &mut self.nodes[index];
+        let Some((_, request)) = node.record_request.take_if(|(at, _)| now >= *at) else { return };
+        let mut answer = Ok(Vec::new());
+        match request {
+            _ if now < node.cut_until => answer = Err("no connection".into()),
+            RecordRequest::Load => answer = Ok(self.records.clone()),
+            RecordRequest::Store(records) => {
+                for (key, record) in records {
+                    if self.is_full && !record.is_empty() {
+                        answer = Err("full".into());
+                    } else {
+                        self.records[usize::from(key)] = record;
+                    }
+                }
+            }
+        }
+        node.state.handle_record_answer(answer);
+        match node.phase {
+            Phase::Serving => steps::begin_confirmation(node),
+            Phase::CompletingRecords => steps::request_records(node),
+            _ => {}
+        }
+    }
+
     fn start_calls(&mut self, index: usize, moment: Moment) -> Result<(), Broken> {
         let standing = self.nodes[index].standing();
         while let Some((attempt, change)) = self.nodes[index].state.poll_call(standing, MAX_CALLS, moment) {
@@ -271,6 +312,10 @@ impl Node {
                 self.phase = Phase::FinishingCalls;
             }
             Phase::FinishingCalls if self.calls.is_empty() => {
+                steps::begin_stop(self);
+                self.phase = Phase::CompletingRecords;
+            }
+            Phase::CompletingRecords if self.record_request.is_none() => {
                 steps::leave(self);
                 self.phase = Phase::Gone;
             }
@@ -326,6 +371,10 @@ impl OnlineIo for Node {
 
     fn is_confirming(&self) -> bool {
         self.confirmation.is_some()
+    }
+
+    fn request_records(&mut self, request: RecordRequest) {
+        self.record_request = Some((self.now + within(0..150), request));
     }
 
     fn ask_broker(&mut self) {

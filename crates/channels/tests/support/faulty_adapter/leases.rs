@@ -1,7 +1,9 @@
 //! The way of a request about leases through the faults.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use tokio::time::sleep;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases};
 
@@ -59,6 +61,14 @@ impl Leases for FaultyLeases {
             self.adapter.traffic().claims_now -= 1;
             self.ask(|leases| leases.claim(lease, topic)).await
         })
+    }
+
+    fn store_records(&self, records: Vec<(u8, Bytes)>) -> Answer<'_, ()> {
+        self.ask(|leases| leases.store_records(records))
+    }
+
+    fn load_records(&self, keys: RangeInclusive<u8>) -> Answer<'_, Vec<Bytes>> {
+        self.ask(|leases| leases.load_records(keys))
     }
 
     fn release<'a>(&'a self, topic: &'a str, generation: u64) -> Answer<'a, ()> {
