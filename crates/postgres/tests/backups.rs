@@ -9,7 +9,7 @@ use wingbeat_engine::testing::Server;
 use wingbeat_postgres::Postgres;
 use wingbeat_testkit::eventually_async;
 
-use crate::node::{Node, Sql, expect, grants, next, number};
+use crate::node::{BACK_TO_VERSION_2, Node, Sql, expect, grants, next, number};
 
 /// The line of the guide that begins with this text.
 fn guide(start: &str) -> &'static str {
@@ -103,6 +103,72 @@ async fn the_application_backs_up_and_restores_a_schema_that_the_role_of_the_nod
     assert_eq!(shop.run("SELECT id FROM orders").await, "7");
     assert_eq!(admin.run("SELECT nspowner::regrole FROM pg_namespace WHERE nspname = 'wingbeat'").await, "node");
     expect_only_new_messages(&shop, &mut heard).await;
+}
+
+#[tokio::test]
+async fn the_first_node_leaves_the_backups_of_the_application_working_and_shows_nothing_to_other_roles() {
+    let Some(databases) = Databases::start().await else { return };
+    databases.admin.run("CREATE USER node; CREATE USER guest").await;
+    for (database, owner) in [("own", "shop"), ("lent", "postgres")] {
+        databases.admin.run(&format!("CREATE DATABASE {database} OWNER {owner}")).await;
+        let admin = Sql::connect(&databases.url(database)).await;
+        admin
+            .run(&format!("GRANT CREATE ON DATABASE {database} TO node; GRANT CREATE ON SCHEMA public TO PUBLIC"))
+            .await;
+        let [as_node, as_shop, as_guest] =
+            ["node@", "shop@", "guest@"].map(|role| databases.url(database).replace("postgres@", role));
+        let (shop, guest) = (databases.as_shop(database).await, Sql::connect(&as_guest).await);
+        // The owner of a database needs no table for its grant.
+        if owner != "shop" {
+            shop.run("CREATE TABLE orders AS SELECT 7 AS id").await;
+            guest.run("CREATE TABLE notes AS SELECT 1 AS id; GRANT SELECT ON notes TO shop").await;
+        }
+        for cluster in ["default", "second"] {
+            Node::start(Postgres::connect(&as_node).with_cluster(cluster)).subscribe("t").await;
+        }
+
+        databases.run_at(guide("pg_dump "), &as_shop).await;
+        databases.run_at(r#"pg_dump --file=shop.sql "$DATABASE_URL""#, &as_shop).await;
+        for (sql, forbidden) in [
+            (&guest, "SELECT FROM wingbeat.log"),
+            (&shop, "SELECT wingbeat.broadcast('t', 'e', '{}')"),
+            (&shop, "DELETE FROM wingbeat.log"),
+        ] {
+            assert!(sql.try_run(forbidden).await.unwrap_err().contains("permission denied"), "{forbidden}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_sql_of_the_schema_adds_the_rights_for_backups_while_a_node_runs() {
+    let Some(databases) = Databases::start().await else { return };
+    for statement in ["CREATE USER node", "CREATE DATABASE own", "GRANT CREATE ON DATABASE own TO node"] {
+        databases.admin.run(statement).await;
+    }
+    let [as_node, as_shop] = ["node@", "shop@"].map(|role| databases.url("own").replace("postgres@", role));
+    let node = Node::start(Postgres::connect(&as_node));
+    let mut heard = node.subscribe("t").await;
+    let admin = Sql::connect(&databases.url("own")).await;
+    admin.run("CREATE TABLE orders AS SELECT 7 AS id; ALTER TABLE orders OWNER TO shop").await;
+    let error = databases.as_shop("own").await.try_run("SELECT FROM wingbeat.log").await.unwrap_err();
+    assert!(error.contains("permission denied"), "{error}");
+
+    Sql::connect(&as_node).await.run(&node.adapter.schema().unwrap()).await;
+    databases.run_at(guide("pg_dump "), &as_shop).await;
+    admin.say(1).await;
+    expect(&mut heard, [1]).await;
+}
+
+#[tokio::test]
+async fn a_backup_role_with_grants_of_its_own_can_read_the_tables_that_an_upgrade_adds() {
+    let Some(databases) = Databases::start().await else { return };
+    let admin = Sql::connect(&databases.url("live")).await;
+    admin.run(&format!("{BACK_TO_VERSION_2} CREATE USER backup; GRANT USAGE ON SCHEMA wingbeat TO backup")).await;
+    for objects in ["TABLES", "SEQUENCES"] {
+        admin.run(&format!("GRANT SELECT ON ALL {objects} IN SCHEMA wingbeat TO backup")).await;
+    }
+    databases.node("live").subscribe("t").await;
+    databases.run_at(guide("pg_dump "), &databases.url("live").replace("postgres@", "backup@")).await;
 }
 
 #[tokio::test]
