@@ -32,11 +32,10 @@ COPY --from=release /$TARGETARCH/wingbeat /usr/local/bin/
 COPY --from=release /$TARGETARCH/LICENSE-* /usr/share/doc/wingbeat/
 # The user nobody. Kubernetes needs a number to verify that it is not root.
 USER 65534:65534
-# Without a key, the server does not start. WINGBEAT_STANDALONE=false asks for the chat, which is open to everybody.
 # The address stands for IPv4 and IPv6. It has no port, so the server takes that of PORT, or else 4000.
-ENV WINGBEAT_LISTEN=[::] WINGBEAT_STANDALONE=true
-# Without a broker, the server keeps its revocations and online users here. Mount a named volume to keep them for the
-# next container.
+ENV WINGBEAT_LISTEN=[::]
+# Without a broker, the server keeps its histories, revocations and online users here. Mount a named volume to keep
+# them for the next container.
 ENV STATE_DIRECTORY=/var/lib/wingbeat
 VOLUME /var/lib/wingbeat
 EXPOSE 4000

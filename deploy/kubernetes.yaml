@@ -29,7 +29,7 @@ spec:
           # Build the image with the Dockerfile of this repository, and push it to your registry.
           image: registry.example.com/wingbeat:VERSION
           # Behind an ingress, add --trusted-proxy with its network, so that limits apply to the clients' own addresses.
-          args: [serve, --standalone, --metrics, "[::]:9464"]
+          args: [serve, --metrics, "[::]:9464"]
           env:
             - { name: WINGBEAT_LISTEN, value: "[::]:4000" }
             - { name: WINGBEAT_API_LISTEN, value: "[::]:4001" }

@@ -1,4 +1,4 @@
-"""Tests the HTTP API of `wingbeat serve`: with Schemathesis, with curl, and with the examples of its guide.
+"""Tests the HTTP API of the `wingbeat` program: with Schemathesis, with curl, and with the examples of its guide.
 
 Prints a line for each test and, last, how many passed and failed, which `cargo xtask` reads. Environment:
 WINGBEAT_BINARY names the program; with WINGBEAT_ALL the fuzzer runs for longer, with a random seed.
@@ -28,13 +28,13 @@ ENVIRONMENT = {"PATH": os.environ["PATH"], "WINGBEAT_API_KEY": KEY}
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
-def command(*arguments):
-    return [os.environ["WINGBEAT_BINARY"], "serve", "--listen", "127.0.0.1:0", *arguments]
+def command(*arguments: str) -> list[str]:
+    return [os.environ["WINGBEAT_BINARY"], *arguments, "--listen", "127.0.0.1:0"]
 
 
 @contextlib.contextmanager
-def serve(*arguments, **variables):
-    """Runs the server, and yields its URL."""
+def start(*arguments, **variables):
+    """Runs `wingbeat` with a command and its options, and yields the server's URL."""
     streams = {"stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL}
     with subprocess.Popen(command(*arguments), env=ENVIRONMENT | variables, text=True, **streams) as server:
         try:
@@ -83,7 +83,7 @@ def test_the_examples_of_the_guide_reach_a_client():
     guide = (DOCS / "guide/publishing.md").read_text()
     commands = re.findall(r"```sh\n(.*?)```", guide, re.DOTALL)
     [error] = re.findall(r'```json\n(\{"error".*?)\n```', guide, re.DOTALL)
-    with serve() as url:
+    with start("demo") as url:
         heard = join_lobby(url)
         next_of(heard, "presence_state")
         for example, expected in zip(commands, ['{"sent":1}', '{"sent":2}'], strict=True):
@@ -99,7 +99,7 @@ def test_the_examples_of_the_guide_reach_a_client():
 def test_bodies_as_curl_sends_them_over_tls_and_both_versions_of_http():
     large = json.dumps(MESSAGE | {"payload": {"pad": "x" * 300_000}}).encode()
     # The certificate is one that this server has just made.
-    with serve("--dev-cert") as url:
+    with start("serve", "--public", "chat:*", "--dev-cert") as url:
         for flag, version in [("--http1.1", "1.1"), ("--http2", "2")]:
             post = [f"{url}/api/broadcast", "-k", flag]
             for header in ["Content-Type:", "Transfer-Encoding: chunked", "Expect: 100-continue"]:
@@ -111,20 +111,20 @@ def test_bodies_as_curl_sends_them_over_tls_and_both_versions_of_http():
 
 
 def test_the_variable_has_no_key_or_two_or_a_short_one():
-    with serve(WINGBEAT_API_KEY="") as url:
+    with start("demo", WINGBEAT_API_KEY="") as url:
         assert curl(f"{url}/api/broadcast", "-H", "Authorization: Bearer ")[1:] == ("404", "")
-    with serve(WINGBEAT_API_KEY=f"{KEY}, next-{KEY}", WINGBEAT_API_RATE="2/min") as url:
+    with start("demo", WINGBEAT_API_KEY=f"{KEY}, next-{KEY}", WINGBEAT_API_RATE="2/min") as url:
         keys = ["wrong", KEY, f"next-{KEY}", KEY]
         statuses = [curl(f"{url}/api/broadcast", "-H", f"Authorization: Bearer {key}")[1] for key in keys]
         assert statuses == ["401", "200", "200", "429"], statuses
         assert json.loads(curl(f"{url}/api/broadcasts")[2])["error"] == "not_found"
     variables = ENVIRONMENT | {"WINGBEAT_API_KEY": "short"}
-    ended = subprocess.run(command(), env=variables, capture_output=True, text=True, timeout=20, check=False)
+    ended = subprocess.run(command("demo"), env=variables, capture_output=True, text=True, timeout=20, check=False)
     assert ended.returncode != 0 and "WINGBEAT_API_KEY: expected at least 16 characters" in ended.stderr, ended
 
 
 def test_it_does_not_share_a_path_or_a_key_with_supabase():
-    with serve("--supabase", "--supabase-secret-key", "sb_secret_1") as url:
+    with start("serve", "--supabase", "--supabase-secret-key", "sb_secret_1") as url:
         routes = [("/api/batch", KEY, "200"), ("/realtime/v1/api/broadcast", "sb_secret_1", "202")]
         for path, own, status in routes:
             for key in [KEY, "sb_secret_1"]:
@@ -150,19 +150,19 @@ def fuzz(url: str, routes: list[str], examples: int) -> collections.Counter[tupl
 
 def test_schemathesis_finds_no_5xx_and_no_response_that_differs_from_the_file():
     routes = ["broadcast", "batch", "disconnect", "kick", "presence"]
-    with serve() as url:
+    with start("demo") as url:
         # The example of the file then lists somebody.
         next_of(join_lobby(url), "presence_state")
         seen = fuzz(url, routes, 50)
     # The chat lacks the other routes.
-    with serve("--history", "answer:*", WINGBEAT_JWT_SECRET=KEY) as url:
+    with start("serve", "--history", "answer:*", WINGBEAT_JWT_SECRET=KEY) as url:
         ask = {"topic": "answer:7:chat", "event": "piece", "payload": {"answer": "0" * 20}}
         assert curl(f"{url}/api/broadcast", "-H", AUTHORIZATION, body=ask)[1] == "200"
         seen += fuzz(url, ["answers"], 30)
     routes.append("answers")
     # Each revocation takes a second.
     if "WINGBEAT_ALL" in os.environ:
-        with serve("--history", "chat:*", WINGBEAT_JWT_SECRET=KEY) as url:
+        with start("serve", "--history", "chat:*", WINGBEAT_JWT_SECRET=KEY) as url:
             seen += fuzz(url, ["revoke", "topic", "user"], 3)
         routes += ["revoke", "topic"]
     # A fuzzer that gets only 401 or 429 would pass all checks.

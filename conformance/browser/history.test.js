@@ -14,11 +14,11 @@ import { Server } from "./server.js";
 const browser = await chromiumForFile();
 
 /**
- * Starts `wingbeat serve` with metrics, and a proxy in front of it that can cut connections.
+ * Starts `wingbeat demo` with metrics, and a proxy in front of it that can cut connections.
  * @param {import("node:test").TestContext} t
  */
 async function start(t) {
-  const command = [variable("WINGBEAT_BINARY"), "serve", "--listen", "127.0.0.1:0", "--metrics", "0"];
+  const command = [variable("WINGBEAT_BINARY"), "demo", "--listen", "127.0.0.1:0", "--metrics", "0"];
   const server = await Program.start(command, { t, env: { WINGBEAT_SECRET: "a secret of the tests, long enough" }, isQuiet: true });
   const metrics = await server.untilPrints(/http:\S+\/metrics$/);
   return { url: server.url, metrics, proxy: await FaultyProxy.start(server.port, t) };

@@ -27,7 +27,7 @@ async function visit(t, browser, transport, { search = "", lifetimes = [] } = {}
 
 /** Starts the chat behind a proxy, and logs in. */
 async function enterChat(t, browser) {
-  const server = await Server.start(t, [variable("WINGBEAT_BINARY"), "serve", "--inspect"]);
+  const server = await Server.start(t, [variable("WINGBEAT_BINARY"), "demo", "--inspect"]);
   const link = await FaultyProxy.start(server.url, t);
   await browser.open(link.reroute(server.url));
   await browser.type("#login-page:not([hidden]) #name", "Ada");

@@ -187,7 +187,7 @@ test("nginx serves clients under a path prefix as the guide says", { skip: skipI
   const folder = await mkdtemp(join(tmpdir(), "wingbeat-prefix-"));
   const unix = join(folder, "http.sock");
   const apiPort = await holdPort();
-  const options = ["--standalone", "--api-listen", `127.0.0.1:${apiPort}`, "--unix", unix, "--trusted-proxy", "127.0.0.1"];
+  const options = ["--api-listen", `127.0.0.1:${apiPort}`, "--unix", unix, "--trusted-proxy", "127.0.0.1"];
   const server = new Program([WINGBEAT, "serve", ...options], { t, env, isQuiet: true });
   t.after(() => rm(folder, { recursive: true, force: true }));
   await server.untilAccepts(apiPort);

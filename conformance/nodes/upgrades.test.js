@@ -1,6 +1,7 @@
 // Tests that the standalone server takes over what the last release has stored, and works beside it.
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { test } from "node:test";
@@ -8,10 +9,13 @@ import { WebSocket } from "ws";
 
 import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
 import { client } from "../kit/clients.js";
+import { holdAddress } from "../kit/port.js";
+import { dump, sql } from "../kit/postgres.js";
+import { Program, variable } from "../kit/program.js";
 import { FaultyProxy } from "../kit/proxy.js";
 import { eventually, limit } from "../kit/wait.js";
 import { cutoffOf, flood, SMALL_SHARE, spaceIn } from "../standalone/cutoff.js";
-import { api, call, now, serve, sign, startBackend } from "../standalone/server.js";
+import { api, call, launch, now, serve, sign, startBackend } from "../standalone/server.js";
 import { User } from "../standalone/user.js";
 
 const folder = process.env.WINGBEAT_EARLIER_RELEASE ?? "";
@@ -75,6 +79,66 @@ for (const { skip } of folder ? brokersFor(["redis"], ["redis"]) : []) {
     for (const server of [old, node]) await User.connect(server, sign({ sub: "ann" }));
     const withoutRevocations = await prepare(t, "redis", { WINGBEAT_REVOKE_FOR: "off" });
     await User.connect(await withoutRevocations.startNew(), undated);
+  });
+}
+
+/** Checks that a new server refuses to start. @param {Program} server @param {RegExp} message */
+async function expectRefusal(server, message) {
+  await server.untilPrints(message);
+  assert.notEqual((await server.exited)[0], 0);
+}
+
+if (folder) {
+  const chatStep = "If you run the demo chat with `wingbeat serve`";
+  test(`${chatStep}, it refuses to start and names the new command`, limit, async (t) => {
+    expectStep(chatStep);
+    const noKey = { WINGBEAT_JWT_SECRET: undefined };
+    assert.ok((await fetch((await serve(t, "", noKey, earlier)).url)).ok);
+    await expectRefusal(launch(t, "", noKey), /run `wingbeat demo`/);
+    const demo = await Program.start([variable("WINGBEAT_BINARY"), "demo"], { t, env: { PORT: "0" }, isQuiet: true });
+    assert.ok((await fetch(demo.url)).ok);
+  });
+
+  const optionStep = "If you pass `--no-chat`";
+  test(`${optionStep}, a new server refuses to start until you remove it`, limit, async (t) => {
+    expectStep(optionStep);
+    await serve(t, "--supabase --no-chat", {}, earlier);
+    await expectRefusal(launch(t, "--supabase --no-chat"), /unexpected argument '--no-chat'/);
+    await expectRefusal(launch(t, "--supabase", { WINGBEAT_NO_CHAT: "true" }), /WINGBEAT_NO_CHAT is not a setting; remove it/);
+    await serve(t, "--supabase");
+  });
+
+  const portStep = "If you use `--shared-port` without a broker";
+  test(`${portStep}, remove it, and stop the old server first`, limit, async (t) => {
+    expectStep(portStep);
+    const flags = `--allow inbox:{sub} --state off --listen ${await holdAddress()}`;
+    const old = await serve(t, `${flags} --shared-port`, {}, earlier);
+    await expectRefusal(launch(t, `${flags} --shared-port`), /stop the old server before you start the new one/);
+    await User.connect(old, sign({ sub: "ann" }));
+    await old.stop("SIGTERM");
+    await User.connect(await serve(t, flags), sign({ sub: "ann" }));
+  });
+}
+
+for (const { skip } of folder ? brokersFor(["postgres"], ["postgres"]) : []) {
+  const step = "If your nodes have their own PostgreSQL role";
+  test(`${step}, backups work once the schema's SQL has run again`, { ...limit, skip }, async (t) => {
+    expectStep(step);
+    const { url } = await Broker.start(t, "postgres");
+    for (const statement of ["CREATE USER shop", "CREATE USER node", "CREATE DATABASE shop OWNER shop"]) await sql(url, statement);
+    await sql(url, "GRANT CREATE ON DATABASE shop TO node");
+    const [asNode, asShop] = ["node", "shop"].map((role) => url.replace("postgres@", `${role}@`).replace(/postgres$/, "shop"));
+    const flags = `--allow inbox:{sub} --history inbox:* --postgres ${asNode}`;
+    const old = await serve(t, flags, {}, earlier);
+    const { at } = await visit(old, {});
+    await api(old, "broadcast", note(1));
+    await assert.rejects(dump(asShop), /permission denied/);
+
+    await sql(asNode, execFileSync(variable("WINGBEAT_BINARY"), ["postgres", "schema"], { env: {}, encoding: "utf8" }));
+    assert.match(await dump(asShop), /COPY wingbeat\.log/);
+    const node = await serve(t, flags);
+    await api(node, "broadcast", note(2));
+    for (const server of [old, node]) await eventually("the node has both notes", () => expectKept(server, [], at).then(() => true));
   });
 }
 

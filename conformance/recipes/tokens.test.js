@@ -28,7 +28,7 @@ function openInboxWith(server, fetch) {
 }
 
 test("a deploy costs the backend no request, but a revocation makes each page ask", limit, async (t) => {
-  const flags = `${FLAGS} --listen ${await holdAddress()} --shared-port`;
+  const flags = `${FLAGS} --listen ${await holdAddress()} --state off`;
   const old = await serve(t, flags, { PORT: undefined });
   const ids = Array.from({ length: 50 }, (_, index) => `${index}`);
   const requests = [];
@@ -43,8 +43,8 @@ test("a deploy costs the backend no request, but a revocation makes each page as
   }
   await eventually("all pages join", () => joins === ids.length);
 
-  const next = await serve(t, flags, { PORT: undefined });
   await old.stop("SIGTERM");
+  const next = await serve(t, flags, { PORT: undefined });
   await eventually("all pages return", () => joins === 2 * ids.length);
   assert.deepEqual(requests, ids);
 

@@ -1,9 +1,16 @@
 # Command lines, options and variables that the last release documents, so they must keep working.
 # Hosts are replaced by this machine, and placeholders by values. settings.test.js runs this file in an empty folder.
 
+# These upgrade steps of the changelog are applied:
+# - "If you run the demo chat with `wingbeat serve`": the lines without a key or a public topic use `demo`.
+# - "If you pass `--no-chat`": the option is removed.
+# - "If you use `--shared-port` without a broker": its line has a broker.
+
 # A server only checks its settings. A command that needs a peer only reads its arguments.
 serve() { wingbeat serve --check "$@"; }
 with() { env "$@" wingbeat serve --check; }
+demo() { wingbeat demo --check "$@"; }
+demo_with() { env "$@" wingbeat demo --check; }
 parse() { wingbeat "$@" --help; }
 
 KEY=$(openssl rand -hex 32)
@@ -13,20 +20,21 @@ openssl pkey -in key.pem -pubout -out public.pem
 echo "{\"keys\": [{\"kty\": \"oct\", \"k\": \"$KEY\"}]}" >jwks.json
 echo "$KEY" >secret
 
-serve
-serve --inspect
-serve --inspect="$KEY"
-serve --metrics
-serve --metrics 127.0.0.1:9464 --shared-port --dev-cert --no-http2-websockets --max-connections-per-address 100
-serve --listen 127.0.0.1:4000 --proxy-protocol --trusted-proxy 10.0.0.2
-serve --listen '[::1]:443' --tls-cert chain.pem --tls-key key.pem
-serve --unix http.sock --trusted-proxy 127.0.0.1 --trusted-proxy 172.16.0.0/12
-serve --listen 127.0.0.1:4001 --nats nats://127.0.0.1:1 --nats-replicas 3 --routing by-topic --api-key "$KEY"
-serve --redis 'redis://127.0.0.1:1?sentinel=main'
-serve --redis rediss://127.0.0.1:1 --broker-ca chain.pem
-serve --postgres 'host=127.0.0.1 port=1 user=node dbname=shop'
+demo
+demo --inspect
+demo --inspect="$KEY"
+demo --metrics
+demo --metrics 127.0.0.1:9464 --shared-port --dev-cert --no-http2-websockets --max-connections-per-address 100 \
+  --redis redis://127.0.0.1:1
+demo --listen 127.0.0.1:4000 --proxy-protocol --trusted-proxy 10.0.0.2
+demo --listen '[::1]:443' --tls-cert chain.pem --tls-key key.pem
+demo --unix http.sock --trusted-proxy 127.0.0.1 --trusted-proxy 172.16.0.0/12
+demo --listen 127.0.0.1:4001 --nats nats://127.0.0.1:1 --nats-replicas 3 --routing by-topic --api-key "$KEY"
+demo --redis 'redis://127.0.0.1:1?sentinel=main'
+demo --redis rediss://127.0.0.1:1 --broker-ca chain.pem
+demo --postgres 'host=127.0.0.1 port=1 user=node dbname=shop'
 serve --supabase
-serve --supabase --no-chat --supabase-jwt-secret "$KEY" --supabase-jwks jwks.json \
+serve --supabase --supabase-jwt-secret "$KEY" --supabase-jwks jwks.json \
   --supabase-anon-key sb_publishable_1 --supabase-secret-key sb_secret_1,sb_secret_2
 env SUPABASE_JWT_SECRET="$KEY" SUPABASE_ANON_KEY=anon SUPABASE_SECRET_KEY=sb_secret_1 wingbeat --check --supabase
 serve --allow 'inbox:{sub}' --jwks https://127.0.0.1:1/.well-known/jwks.json --issuer https://127.0.0.1:1/ \
@@ -38,22 +46,24 @@ serve --jwt-secret "$KEY" --state off --max-channels 200 --max-push-size 128KiB 
 serve --jwks https://127.0.0.1:1 --issuer us --audience shop --jwks-ca chain.pem
 serve --jwks https://127.0.0.1:1 --issuer us --audience shop --jwks-insecure
 serve --jwks http://127.0.0.1:1 --issuer us --audience shop --jwks-allow-http
-serve --redis rediss://127.0.0.1:1 --broker-insecure --broker-cert chain.pem --broker-key key.pem
+demo --redis rediss://127.0.0.1:1 --broker-insecure --broker-cert chain.pem --broker-key key.pem
 
-with PORT=4001 WINGBEAT_THREADS=2 WINGBEAT_SECRET="$KEY" WINGBEAT_LOG_FORMAT=json WINGBEAT_NO_HTTP2_WEBSOCKETS=true
-with WINGBEAT_LISTEN=127.0.0.1:4000 WINGBEAT_MEMORY=512MiB WINGBEAT_SHARED_LOG_SIZE=25MiB WINGBEAT_STANDALONE=false
-with WINGBEAT_MEMORY=2GiB WINGBEAT_MAX_CONNECTIONS=1000000 WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS=10000
-with WINGBEAT_RATE_LIMITS=dry_run WINGBEAT_MESSAGE_RATE=100/s:1000 WINGBEAT_CONNECT_RATE=500/s:5000
-with WINGBEAT_RATE_LIMITS=off WINGBEAT_JOIN_RATE=3/min WINGBEAT_REFUSAL_RATE=off WINGBEAT_API_RATE=10000/s
-with WINGBEAT_NATS=tls://shop:PASSWORD@127.0.0.1:1,tls://127.0.0.1:2 WINGBEAT_CLUSTER=shop WINGBEAT_NATS_REPLICAS=3 \
+demo_with PORT=4001 WINGBEAT_THREADS=2 WINGBEAT_SECRET="$KEY" WINGBEAT_LOG_FORMAT=json WINGBEAT_NO_HTTP2_WEBSOCKETS=true
+demo_with WINGBEAT_LISTEN=127.0.0.1:4000 WINGBEAT_MEMORY=512MiB WINGBEAT_SHARED_LOG_SIZE=25MiB WINGBEAT_STANDALONE=false
+demo_with WINGBEAT_MEMORY=2GiB WINGBEAT_MAX_CONNECTIONS=1000000 WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS=10000
+demo_with WINGBEAT_RATE_LIMITS=dry_run WINGBEAT_MESSAGE_RATE=100/s:1000 WINGBEAT_CONNECT_RATE=500/s:5000
+demo_with WINGBEAT_RATE_LIMITS=off WINGBEAT_JOIN_RATE=3/min WINGBEAT_REFUSAL_RATE=off WINGBEAT_API_RATE=10000/s
+demo_with WINGBEAT_NATS=tls://shop:PASSWORD@127.0.0.1:1,tls://127.0.0.1:2 WINGBEAT_CLUSTER=shop WINGBEAT_NATS_REPLICAS=3 \
   WINGBEAT_BROKER_CA=chain.pem WINGBEAT_NATS_CREDENTIALS=user.creds WINGBEAT_ROUTING=switching
-with WINGBEAT_REDIS=rediss://shop:PASSWORD@127.0.0.1:1 WINGBEAT_CLUSTER=shop
-with WINGBEAT_POSTGRES=postgres://node:password@127.0.0.1:1/shop
+demo_with WINGBEAT_REDIS=rediss://shop:PASSWORD@127.0.0.1:1 WINGBEAT_CLUSTER=shop
+demo_with WINGBEAT_POSTGRES=postgres://node:password@127.0.0.1:1/shop
 with WINGBEAT_JWT_KEY=public.pem WINGBEAT_PUBLIC='news:* prices:*' WINGBEAT_REVOKE_FOR=2h
 with WINGBEAT_JWKS=https://127.0.0.1:1 WINGBEAT_ISSUER=us WINGBEAT_AUDIENCE=shop WINGBEAT_AUDIENCE_CLAIM=azp
 
 export WINGBEAT_SECRET="$KEY" WINGBEAT_JWT_SECRET="$KEY,new$KEY" WINGBEAT_API_KEY="$KEY, new$KEY"
 export WINGBEAT_WEBHOOK_SECRET="whsec_$(openssl rand -base64 32)"
+serve
+serve --inspect --metrics --dev-cert --proxy-protocol --trusted-proxy 10.0.0.2 --shared-port --redis redis://127.0.0.1:1
 serve --allow 'chat:*' --history 'chat:*'
 serve --allow 'inbox:{sub}' --public 'prices:*' --history 'inbox:*'
 serve --allow 'inbox:{sub}' --webhook http://127.0.0.1:1/webhook --offline-after 10s \

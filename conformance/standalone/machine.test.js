@@ -88,7 +88,7 @@ describe("the address [::]", { concurrency: true }, () => {
   }
 
   test("is the only one that falls back to IPv4", limit, async () => {
-    const { stderr } = await run(["serve", "--listen", "[::1]:0"], { LD_PRELOAD, NO_IPV6: "1" });
+    const { stderr } = await run(["serve", "--public", "a", "--listen", "[::1]:0"], { LD_PRELOAD, NO_IPV6: "1" });
     assert.match(stderr, /cannot listen on \[::1\]/);
   });
 });

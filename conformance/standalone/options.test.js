@@ -17,13 +17,16 @@ test("a wrong flag or variable stops the start, and the message shows the right 
     ["--allow inbox:{sub}", NO_KEY, /set WINGBEAT_JWT_SECRET/],
     ["--allow a --public b", NO_KEY, /set WINGBEAT_JWT_SECRET/],
     ["--history a:*", NO_KEY, /set WINGBEAT_JWT_SECRET/],
-    ["", { ...NO_KEY, WINGBEAT_STANDALONE: "true" }, /set WINGBEAT_JWT_SECRET/],
+    ["", NO_KEY, /set WINGBEAT_JWT_SECRET/],
+    ["", { ...NO_KEY, WINGBEAT_STANDALONE: "false" }, /set WINGBEAT_JWT_SECRET/],
+    ["--supabase", { ...NO_KEY, WINGBEAT_STANDALONE: "true" }, /set WINGBEAT_JWT_SECRET/],
     ["", { WINGBEAT_JWT_SECRET: "" }, /set WINGBEAT_JWT_SECRET/],
     ["", { ...NO_KEY, WINGBEAT_ALLOW: "" }, /set WINGBEAT_JWT_SECRET/],
     ["--issuer=", {}, /expected the issuer/],
     ["--allow realtime:*", {}, /does not reserve/],
     ["--history * --history doc:*", {}, /narrower pattern first/],
-    ["--shared-port --listen 127.0.0.1:1 --api-listen 127.0.0.1:1", {}, /another port/],
+    ["--shared-port", {}, /expected --nats, --redis or --postgres/],
+    ["--redis redis://127.0.0.1:1 --shared-port --listen 127.0.0.1:1 --api-listen 127.0.0.1:1", {}, /another port/],
     ["", { WINGBEAT_STANDALONE: "maybe" }, /WINGBEAT_STANDALONE=true/],
     ["--jwt-secret=", {}, /expected SECRET or OLD,NEW/],
     ["", { WINGBEAT_JWT_SECRET: `${SECRET},short` }, /WINGBEAT_JWT_SECRET: .*at least 32 bytes, found 5/],
@@ -88,7 +91,6 @@ test("public topics need no key, and come without the chat and its warning about
   await assert.rejects(User.connect(server, sign({ sub: "7" }, "")), /403.*no key/);
   for (const path of ["/", "/login"]) assert.equal((await fetch(server.url + path)).status, 404);
   assert.doesNotMatch(server.output, /secret/);
-  assert.ok((await fetch((await serve(t, "", { ...NO_KEY, WINGBEAT_STANDALONE: "false" })).url)).ok);
 });
 
 test("all pages may connect, unless --origin lists some", limit, async (t) => {

@@ -45,26 +45,26 @@ test("the command lines and variables that the last release documents still work
 });
 
 test("a variable does what its flag does", limit, async () => {
-  const plain = await rules({});
+  const plain = await rules(KEYS);
   assert.match(plain, /^settings:\n {2}address: /);
   for (const [flags, env] of [
     ["--trusted-proxy 10.0.0.0/8 --trusted-proxy ::1", { WINGBEAT_TRUSTED_PROXY: "10.0.0.0/8, ::1" }],
     ["--metrics", { WINGBEAT_METRICS: "true" }],
     ["--metrics 0", { WINGBEAT_METRICS: "0" }],
     ["--inspect", { WINGBEAT_INSPECT: "on" }],
-    ["--no-chat --supabase", { WINGBEAT_NO_CHAT: "1", WINGBEAT_SUPABASE: "TRUE" }],
+    ["--standalone --supabase", { WINGBEAT_STANDALONE: "1", WINGBEAT_SUPABASE: "TRUE" }],
     ["--dev-cert --proxy-protocol", { WINGBEAT_DEV_CERT: "yes", WINGBEAT_PROXY_PROTOCOL: "true" }],
     ["--unix a", { WINGBEAT_UNIX: "a", WINGBEAT_LISTEN: "127.0.0.1" }],
     ["--unix a --listen 127.0.0.1:1", { WINGBEAT_UNIX: "a", WINGBEAT_LISTEN: "127.0.0.1:1" }],
   ]) {
-    const expected = await rules({}, ...flags.split(" "));
+    const expected = await rules(KEYS, ...flags.split(" "));
     assert.notEqual(expected, plain, flags);
-    assert.equal(await rules(env), expected, flags);
+    assert.equal(await rules({ ...KEYS, ...env }), expected, flags);
   }
   const off = { WINGBEAT_METRICS: "false", WINGBEAT_INSPECT: "0", WINGBEAT_BROKER_INSECURE: "false" };
   const foreign = { WINGBEAT_SHARED_PORT: "tcp://127.0.0.1:1", WINGBEAT_METRICS_PORT: "tcp://127.0.0.1:1", WINGBEAT_URL: "/" };
-  assert.equal(await rules({ ...off, ...foreign }), plain);
-  assert.doesNotMatch(await rules({ WINGBEAT_LISTEN: "127.0.0.1:1" }, "--unix", "a"), /127/);
+  assert.equal(await rules({ ...KEYS, ...off, ...foreign }), plain);
+  assert.doesNotMatch(await rules({ ...KEYS, WINGBEAT_LISTEN: "127.0.0.1:1" }, "--unix", "a"), /127/);
   assert.ok((await run(["completions", "bash"], { WINGBEAT_TLS_CERT: "a", WINGBEAT_API_KEY_FILE: "lost" })).isOk);
 });
 
@@ -89,7 +89,7 @@ test("each secret and broker can come from a file, and no stand-in becomes a key
     ["WINGBEAT_REDIS", `redis://:${SECRET}@127.0.0.1:1`, { WINGBEAT_ROUTING: "by-topic" }],
     ["WINGBEAT_POSTGRES", `postgres://ann:${SECRET}@127.0.0.1:1/shop`],
   ]) {
-    const given = (text, path) => rules({ ...others, [name]: text, [`${name}_FILE`]: path });
+    const given = (text, path) => rules({ ...others, [name]: text, [`${name}_FILE`]: path }, "--public=a");
     const path = write("a-file-with-a-name-of-32-bytes-or-more", `\uFEFF${value}\r\n \r\n`);
     const expected = await given(value);
     assert.ok(!expected.includes(SECRET) && !expected.includes(value), expected);

@@ -30,11 +30,11 @@ async function start(t, binary, args, pattern) {
   return Object.assign(server, { send: (event) => server.child.stdin.write(`${EVENTS[event]}\n`) });
 }
 
-const serve = (t, args = "") => start(t, program, `serve --listen 127.0.0.1:0 ${args}`, /listening on \w+:\/\/(\S+)/);
+const demo = (t, args = "") => start(t, program, `demo --listen 127.0.0.1:0 ${args}`, /listening on \w+:\/\/(\S+)/);
 
 for (const event of Object.keys(EVENTS)) {
   test(`${event} drains the server`, async (t) => {
-    const server = await serve(t);
+    const server = await demo(t);
     const clients = Array.from({ length: 10 }, () => new WebSocket(`ws://${server.address}/socket/websocket?vsn=2.0.0`));
     await Promise.all(clients.map((client) => once(client, "open")));
     const closed = clients.map(async (client) => (await once(client, "close"))[0]);
@@ -45,7 +45,7 @@ for (const event of Object.keys(EVENTS)) {
 }
 
 test("the terminal client joins the chat over TLS, with lines that end in CRLF", async (t) => {
-  const server = await serve(t, "--dev-cert");
+  const server = await demo(t, "--dev-cert");
   const input = '["1","1","chat:lobby","phx_join",{}]\r\n[null,"2","phoenix","heartbeat",{}]\r\n';
   const ended = run(["connect", "--insecure", "--linger", "2", `wss://${server.address}/socket/websocket?vsn=2.0.0`], { input });
   assert.equal(ended.status, 0, ended.stderr);
@@ -54,14 +54,14 @@ test("the terminal client joins the chat over TLS, with lines that end in CRLF",
 });
 
 test("the server has the pages of the chat and of the inspector", async (t) => {
-  const server = await serve(t, "--inspect");
+  const server = await demo(t, "--inspect");
   for (const path of ["/", "/wingbeat.js", "/inspector"]) {
     assert.equal((await fetch(`http://${server.address}${path}`)).status, 200, path);
   }
 });
 
 test("clients that give up before they are accepted do not make the server pause", async (t) => {
-  const server = await serve(t);
+  const server = await demo(t);
   const closed = once(server.child, "close");
   const giveUp = async () => {
     const client = connect(server.port, "127.0.0.1");
@@ -90,9 +90,9 @@ test("the example echoes, also through the inspector's proxy and under load", as
 
 test("errors name their reason: Unix sockets, shared ports, a missing file on a drive", () => {
   for (const [args, reason] of [
-    [["serve", "--unix", "a.sock"], "Unix sockets are not supported on Windows"],
+    [["demo", "--unix", "a.sock"], "Unix sockets are not supported on Windows"],
     [["connect", "--unix", "a.sock", "ws://localhost/"], "Unix sockets are not supported on this system"],
-    [["serve", "--listen", "127.0.0.1:0", "--shared-port"], "processes cannot share a port on Windows"],
+    [["demo", "--listen", "127.0.0.1:0", "--shared-port", "--redis", "redis://127.0.0.1:1"], "processes cannot share a port on Windows"],
     [["inspect", "Z:\\none.har", "--text"], "(os error 2)"],
   ]) {
     const ended = run(args);

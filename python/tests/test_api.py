@@ -273,7 +273,7 @@ def tls_server(serve, tmp_path):
     request = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=test"
     names = ["-addext", "subjectAltName=IP:127.0.0.1"]
     subprocess.run([*request.split(), *names, "-out", certificate, "-keyout", key], check=True, capture_output=True)
-    server = serve("--standalone", "--tls-cert", certificate, "--tls-key", key)
+    server = serve("--tls-cert", certificate, "--tls-key", key)
     return server, certificate
 
 

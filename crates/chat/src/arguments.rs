@@ -40,8 +40,8 @@ Environment:
   WINGBEAT_API_KEY  Enable the HTTP API at /api for programs with this key
   Connection and rate limits are the same as for `wingbeat serve`.
 
-For TLS, metrics, the inspector, brokers, and more commands, use `wingbeat`:
-  cargo run --release -p wingbeat-cli -- --help";
+For TLS, metrics, the inspector, and brokers, use `wingbeat demo`:
+  cargo run --release -p wingbeat-cli -- demo --help";
 
 /// What the command line asks for.
 pub(crate) enum Arguments {
@@ -71,7 +71,9 @@ impl Arguments {
         // Refuse to start if a broker is configured. Without the broker, this node's clients would be cut off from the
         // clients of the other nodes.
         match BROKER_VARIABLES.into_iter().find(|name| env::var_os(name).is_some_and(|value| !value.is_empty())) {
-            Some(name) => Err(format!("{name} is set, but this program has no brokers. Run `{WINGBEAT}` instead.")),
+            Some(name) => {
+                Err(format!("{name} is set, but this program has no brokers. Run `{WINGBEAT} -- demo` instead."))
+            }
             None => Ok(Self::Serve { listen }),
         }
     }
@@ -86,5 +88,8 @@ fn refusal(word: &str) -> String {
     let is_name = name.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'-');
     let found =
         if is_name && (name.starts_with('-') || name.len() < MIN_SECRET_BYTES) { name } else { "another argument" };
-    format!("expected only --listen ADDR, found {found}. Give the same arguments to `{WINGBEAT} -- ARGUMENTS`.")
+    format!(
+        "expected only --listen ADDR, found {found}. Run `{WINGBEAT} -- demo OPTIONS` for the chat with more options, \
+         or `{WINGBEAT} -- ARGUMENTS` for other commands."
+    )
 }

@@ -1,5 +1,5 @@
-//! The hooks for `wingbeat serve`, which handles signals by itself. Applications must not use them: they may change in
-//! any release.
+//! The hooks for the `wingbeat` program, which handles signals by itself. Applications must not use them: they may
+//! change in any release.
 
 use axum::Router;
 use wingbeat::Running;

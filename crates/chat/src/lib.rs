@@ -1,6 +1,6 @@
 //! A chat application with login, multiple topics, presence and recovery of missed messages.
 //!
-//! Both `wingbeat-chat` and `wingbeat serve` run it: they create the [`endpoint`], add optional components such as a
+//! Both `wingbeat-chat` and `wingbeat demo` run it: they create the [`endpoint`], add optional components such as a
 //! broker, and start it. A [`Server`] starts the endpoint and shuts it down on a signal.
 
 mod api;

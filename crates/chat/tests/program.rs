@@ -1,5 +1,5 @@
 //! The program of the chat: its arguments and settings. `conformance/browser` tests its page, and the tests of
-//! `wingbeat serve` its routes.
+//! `wingbeat demo` its routes.
 #![cfg(unix)]
 
 use std::process::{Command, Stdio};

@@ -1,4 +1,4 @@
-//! The options of `serve` for addresses, TLS and proxies, and the listeners that follow from them.
+//! The options of a server for addresses, TLS and proxies, and the listeners that follow from them.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -19,7 +19,8 @@ pub(crate) struct Listen {
     // A string and not a `SocketAddr`, so that `apply` parses it and reports an error in a single line.
     #[arg(long, value_name = "ADDR")]
     listen: Option<String>,
-    /// Allow a second server to listen on all the same addresses (SO_REUSEPORT), for zero-downtime restarts
+    /// Allow a second server to listen on all the same addresses (SO_REUSEPORT), for zero-downtime restarts; requires
+    /// a broker
     #[arg(long, env = "WINGBEAT_SHARED_PORT")]
     shared_port: bool,
     /// Also listen on a Unix socket; the server creates the file and removes it on shutdown

@@ -12,6 +12,7 @@ mod completions;
 mod connect;
 mod connection_args;
 mod console;
+mod demo;
 mod exit;
 mod features;
 mod form;
@@ -34,6 +35,7 @@ mod seconds;
 mod secret;
 mod serve;
 mod serve_help;
+mod server;
 mod shutdown;
 mod supabase;
 mod system;
@@ -72,8 +74,10 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run the standalone server or the demo chat (default command)
+    /// Run the standalone server (default command)
     Serve(serve::Serve),
+    /// Run the demo chat, which is open to anyone
+    Demo(demo::Demo),
     /// Connect to a WebSocket server and send messages
     Connect(connect::Connect),
     /// Join a Phoenix channel and push events
@@ -97,12 +101,13 @@ enum Command {
 
 fn main() -> ExitCode {
     let program = Cli::command().mut_subcommand("serve", serve_help::arrange);
+    let program = program.mut_subcommand("demo", serve_help::group_options);
     let matches = variables::prepare(program).try_get_matches();
     let matches = matches.unwrap_or_else(|error| secret::mask(error).exit());
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| secret::mask(error).exit());
     let warnings = variables::leaks(&Cli::command(), &matches);
     let command = cli.command.unwrap_or(Command::Serve(cli.serve));
-    if matches!(command, Command::Serve(_)) {
+    if matches!(command, Command::Serve(_) | Command::Demo(_)) {
         allocator::keep_small();
         wingbeat::log::init();
         for warning in &warnings {
@@ -117,6 +122,7 @@ fn main() -> ExitCode {
     let _ = wingbeat::transport::listen::raise_open_files_limit();
     let outcome = match command {
         Command::Serve(serve) => serve.run().map(|()| ExitCode::SUCCESS),
+        Command::Demo(demo) => demo.run().map(|()| ExitCode::SUCCESS),
         Command::Connect(connect) => connect.run(),
         Command::Join(join) => join.run(),
         Command::Inspect(inspect) => inspect.run(),

@@ -1,4 +1,4 @@
-//! Other nodes that `serve` connects to.
+//! Other nodes that a server connects to.
 
 use std::path::PathBuf;
 
@@ -54,6 +54,10 @@ pub(crate) struct BrokerArgs {
 }
 
 impl BrokerArgs {
+    pub(crate) fn has_broker(&self) -> bool {
+        self.nats.is_some() || self.redis.is_some() || self.postgres.is_some()
+    }
+
     /// Gives `endpoint` the adapter for the configured broker, if there is one. Fails if this build lacks the cargo
     /// feature for that broker. It describes the broker in `rules`, and does not connect yet.
     pub(crate) fn attach(&self, endpoint: Endpoint, rules: &mut Vec<String>) -> Result<Endpoint, Failure> {
@@ -132,7 +136,7 @@ impl BrokerArgs {
     /// that has lost the value would silently split or merge clusters.
     fn warn_of_empty_variables(&self) {
         let is_empty = |name: &str| std::env::var_os(name).is_some_and(|value| value.is_empty());
-        if self.nats.is_none() && self.redis.is_none() && self.postgres.is_none() {
+        if !self.has_broker() {
             let names = ["WINGBEAT_NATS", "WINGBEAT_REDIS", "WINGBEAT_POSTGRES"];
             let mut names = names.into_iter().flat_map(|name| [name.to_owned(), format!("{name}_FILE")]);
             if let Some(name) = names.find(|name| is_empty(name)) {

@@ -1,4 +1,4 @@
-//! The summary of the settings, which `serve` prints at its start and with `--check`. No line shows a secret.
+//! The summary of the settings, which a server prints at its start and with `--check`. No line shows a secret.
 
 use wingbeat::channels::hooks::describe_rate_limits;
 use wingbeat::prelude::*;

@@ -1,6 +1,7 @@
 //! The layout of `wingbeat serve --help`: an example, the options in groups, and the variables that have no option.
 //!
-//! The groups are listed here, because one group takes its options from several structs, and from two crates.
+//! `wingbeat demo` has some of the options, in the same groups. The groups are listed here, because one group takes its
+//! options from several structs, and from two crates.
 
 use clap::{Arg, ArgAction, Command};
 
@@ -16,18 +17,13 @@ const EXAMPLE: &str = "Example: give each user a private topic that stores misse
 
 Your backend signs a token (JWT) with sub, iat and exp claims, and the client
 uses it to connect to ws://127.0.0.1:4000/socket. To broadcast, your backend
-sends a POST request to /api/broadcast with the API key.
-
-This example runs the standalone server, which replaces the demo chat when you
-pass --jwt-secret, --allow, --public, --history, --origin, --standalone, or any
-option listed under a 'Standalone server' heading.";
+sends a POST request to /api/broadcast with the API key.";
 
 const ENVIRONMENT: &str = "Environment:
   PORT              Port to listen on, unless --listen or its environment
                     variable specifies one
-  WINGBEAT_SECRET   Secret for signing chat logins and long-polling sessions,
-                    at least 20 bytes [default: random]; not required by the
-                    standalone server, which verifies tokens with --jwt-secret
+  WINGBEAT_SECRET   Secret for signing long-polling sessions, at least 20 bytes
+                    [default: random]; tokens are verified with --jwt-secret
   WINGBEAT_THREADS  Number of worker threads [default: one per core]
   WINGBEAT_MEMORY   Memory available to the process, such as 512MiB
   WINGBEAT_SHARED_LOG_SIZE
@@ -43,9 +39,8 @@ const ENVIRONMENT: &str = "Environment:
                     Rate limits: off, or a rate such as 20/s:100 (20 per
                     second, with bursts of up to 100)
   WINGBEAT_RATE_LIMITS
-                    Turn these rate limits on or off (off keeps the limits on
-                    the chat's topics), or use dry_run to log violations
-                    without rejecting anything
+                    Turn these rate limits on or off, or use dry_run to log
+                    violations without rejecting anything
 
 To read a secret or broker URL from a file, append _FILE to its variable name.
 TIME values are in seconds unless they have a unit: 500ms, 10s, 5m, 2h, 1d.";
@@ -62,7 +57,7 @@ const GROUPS: &[Group] = &[
         options: &["jwt_secret", "api_key", "allow", "public", "history", "origin", "listen", "check"],
     },
     Group {
-        heading: "Standalone server: other token keys and claims",
+        heading: "Other token keys and claims",
         options: &[
             "jwt_secret_base64",
             "jwt_key",
@@ -77,7 +72,7 @@ const GROUPS: &[Group] = &[
         ],
     },
     Group {
-        heading: "Standalone server: HTTP API and webhook",
+        heading: "HTTP API and webhook",
         options: &[
             "api_listen",
             "revoke_for",
@@ -90,10 +85,7 @@ const GROUPS: &[Group] = &[
             "env_proxy",
         ],
     },
-    Group {
-        heading: "Standalone server: connections",
-        options: &["max_channels", "max_push_size", "idle_timeout", "compress"],
-    },
+    Group { heading: "Connections", options: &["max_channels", "max_push_size", "idle_timeout", "compress"] },
     Group {
         heading: "Network, TLS and proxies",
         options: &[
@@ -128,21 +120,35 @@ const GROUPS: &[Group] = &[
     Group { heading: "Monitoring", options: &["metrics", "inspect"] },
     Group {
         heading: "Supabase clients",
-        options: &["supabase", "supabase_jwt_secret", "supabase_jwks", "supabase_anon_key", "supabase_secret_key"],
+        options: &[
+            "supabase",
+            "supabase_jwt_secret",
+            "supabase_jwks",
+            "supabase_anon_key",
+            "supabase_secret_key",
+            "standalone",
+        ],
     },
-    Group { heading: "Other options", options: &["standalone", "no_chat", "help"] },
+    Group { heading: "Other options", options: &["help"] },
 ];
 
 /// Gives the command `serve` its help.
 pub(crate) fn arrange(serve: Command) -> Command {
+    group_options(serve).help_template(TEMPLATE).before_help(EXAMPLE).after_help(ENVIRONMENT)
+}
+
+/// Puts the options of `serve` or `demo` under their headings.
+pub(crate) fn group_options(command: Command) -> Command {
     // clap's own `--help` has no heading, so it would stand above all groups.
     let help = Arg::new("help").short('h').long("help").action(ArgAction::Help).help("Print help");
-    let mut serve = serve.disable_help_flag(true).arg(help);
+    let mut command = command.disable_help_flag(true).arg(help);
     // clap prints the headings in the order of the command's options, and `mut_arg` moves an option to the end.
     for group in GROUPS {
         for (position, id) in group.options.iter().enumerate() {
-            serve = serve.mut_arg(id, |option| option.help_heading(group.heading).display_order(position));
+            if command.get_arguments().any(|option| option.get_id() == id) {
+                command = command.mut_arg(id, |option| option.help_heading(group.heading).display_order(position));
+            }
         }
     }
-    serve.help_template(TEMPLATE).before_help(EXAMPLE).after_help(ENVIRONMENT).next_line_help(true)
+    command.next_line_help(true)
 }

@@ -24,8 +24,8 @@ const QUOTES: [char; 2] = ['"', '\''];
 /// Options for Supabase clients and their tokens.
 #[derive(Args, Debug)]
 pub(crate) struct SupabaseArgs {
-    /// Serve Supabase Realtime clients at /realtime/v1, with broadcast and presence in public channels; disables the demo
-    /// chat
+    /// Serve Supabase Realtime clients at /realtime/v1, with broadcast and presence in public channels; without an
+    /// option of the standalone server, such as --jwt-secret or --public, there is no /socket
     #[arg(long, env = "WINGBEAT_SUPABASE")]
     supabase: bool,
     /// Signing secret for Supabase client tokens, at least 32 bytes; if unset, the server generates a random secret and
@@ -66,6 +66,10 @@ pub(crate) struct ClientExample {
 }
 
 impl SupabaseArgs {
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.supabase
+    }
+
     pub(crate) fn realtime(&self) -> Result<Option<Realtime>, Box<dyn std::error::Error>> {
         if !self.supabase {
             return Ok(None);

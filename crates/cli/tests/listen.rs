@@ -4,13 +4,17 @@ use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 use std::process::Command;
 
-use wingbeat_testkit::{Folder, Identity, dial};
+use wingbeat_testkit::{Folder, Identity, Program, dial};
 
-use crate::support::serve;
+use crate::support;
 
-const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
+const REQUEST: &[u8] = b"GET /live HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
 
-/// Requests the page, and returns the status of the response.
+fn serve(args: &[&str]) -> Program {
+    support::serve(&[&["--public", "news:*", "--state", "off"], args].concat())
+}
+
+/// Sends a probe, and returns the status of the response.
 fn status(mut stream: impl Read + Write) -> std::io::Result<String> {
     stream.write_all(REQUEST)?;
     stream.flush()?;
@@ -117,7 +121,8 @@ fn wrong_options_are_errors() {
         (&["--tls-cert", "/nowhere/a"], "--tls-key"),
     ] {
         let mut command = Command::new(env!("CARGO_BIN_EXE_wingbeat"));
-        let output = command.arg("serve").args(args).output().expect("the binary");
+        let output =
+            command.args(["serve", "--public", "news:*", "--state", "off"]).args(args).output().expect("the binary");
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(!output.status.success() && stderr.contains(expected), "{args:?}: {stderr}");
     }

@@ -1,4 +1,4 @@
-//! Tests the resident memory of `wingbeat serve`, which depends on the program's allocator.
+//! Tests the resident memory of a server, which depends on the program's allocator.
 #![cfg(target_os = "linux")]
 
 use wingbeat_testkit::frame::{FIN, TEXT, masked};
@@ -7,7 +7,7 @@ use wingbeat_testkit::{Peer, Program, eventually};
 use crate::support::wingbeat;
 
 fn serve(threads: &str) -> Program {
-    Program::listening(wingbeat(&["serve", "--listen", "127.0.0.1:0"]).env("WINGBEAT_THREADS", threads))
+    Program::listening(wingbeat(&["demo", "--listen", "127.0.0.1:0"]).env("WINGBEAT_THREADS", threads))
 }
 
 fn resident_mib(server: &Program) -> u64 {

@@ -1,4 +1,4 @@
-//! `wingbeat serve --metrics`: the metrics match what has happened, and are not served at the public address.
+//! `--metrics`: the metrics match what has happened, and are not served at the public address.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use wingbeat_engine::testing::Server as Broker;
 use wingbeat_testkit::frame::{CLOSE, FIN, TEXT, masked};
 use wingbeat_testkit::{Folder, Identity, Program, ask_to_end, dial, eventually, upgrade};
 
@@ -26,7 +27,7 @@ impl Server {
     }
 
     fn start_with(args: &[&str], log: Stdio) -> Self {
-        Self::of(wingbeat(&["serve", "--listen", "127.0.0.1:0", "--metrics", "0"]).args(args).stderr(log))
+        Self::of(wingbeat(&["demo", "--listen", "127.0.0.1:0", "--metrics", "0"]).args(args).stderr(log))
     }
 
     fn of(command: &mut Command) -> Self {
@@ -111,7 +112,7 @@ fn the_public_address_has_no_metrics() {
 #[test]
 fn an_invalid_address_is_an_error() {
     let output = Command::new(env!("CARGO_BIN_EXE_wingbeat"))
-        .args(["serve", "--listen", "127.0.0.1:0", "--metrics", "nowhere"])
+        .args(["demo", "--listen", "127.0.0.1:0", "--metrics", "nowhere"])
         .env_clear()
         .env("WINGBEAT_SECRET", "a secret of the tests, long enough")
         .output()
@@ -165,7 +166,7 @@ async fn with_a_closed_log_clients_are_served_and_lost_lines_are_counted() {
 
 #[test]
 fn a_quiet_server_counts_a_refused_client_of_any_worker() {
-    let mut command = wingbeat(&["serve", "--listen", "127.0.0.1:0", "--metrics", "0"]);
+    let mut command = wingbeat(&["demo", "--listen", "127.0.0.1:0", "--metrics", "0"]);
     let server = Server::of(command.env("WINGBEAT_THREADS", "32"));
     for count in 1..=8 {
         let answer = ask_to_end(server.public, &upgrade("/socket/websocket?vsn=2.0.0&token=wrong", "h", ""));
@@ -214,22 +215,36 @@ fn the_log_and_a_metric_show_the_end_of_the_certificate_in_use() {
 
 #[test]
 fn with_a_shared_port_the_next_server_takes_over_the_metrics() {
-    let mut old = Server::start_with(&["--shared-port"], Stdio::piped());
+    let Some(broker) = Broker::redis("") else { return };
+    let url = broker.url();
+    let mut old = Server::start_with(&["--shared-port", "--redis", &url], Stdio::piped());
     let (public, metrics) = (old.public.to_string(), old.metrics.to_string());
-    let alone = run(&["serve", "--listen", "127.0.0.1:0", "--metrics", &metrics], b"");
+    let alone = run(&["demo", "--listen", "127.0.0.1:0", "--metrics", &metrics], b"");
     assert!(alone.stderr.contains("--metrics: cannot listen on"), "{alone:?}");
-    let mixed = run(&["serve", "--shared-port", "--listen", &public, "--metrics", &public], b"");
+    let mixed = run(&["demo", "--shared-port", "--redis", &url, "--listen", &public, "--metrics", &public], b"");
     assert!(mixed.stderr.contains("--metrics: expected a port of its own"), "{mixed:?}");
 
     // This client does not answer its Close, so the old server drains for seconds.
     let mut client = dial(old.public);
     client.write_all(upgrade("/socket/websocket?vsn=2.0.0", "h", "").as_bytes()).unwrap();
     old.expect(&[("wingbeat_connections", 1.0)]);
-    let new = Server::of(&mut wingbeat(&["serve", "--shared-port", "--listen", &public, "--metrics", &metrics]));
+    let new = Server::of(&mut wingbeat(&[
+        "demo",
+        "--shared-port",
+        "--redis",
+        &url,
+        "--listen",
+        &public,
+        "--metrics",
+        &metrics,
+    ]));
     old.program.signal("TERM");
     old.program.stderr.up_to("DRAINING");
+    // Only the new server can be ready now, and it stays ready.
+    let probe = || ask_to_end(new.metrics, "GET /ready HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n");
+    eventually("the new server is ready", || probe().starts_with("HTTP/1.1 200"));
     for _ in 0..20 {
-        let answer = ask_to_end(new.metrics, "GET /ready HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n");
+        let answer = probe();
         assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
     }
     drop(client);

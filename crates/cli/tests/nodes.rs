@@ -1,4 +1,4 @@
-//! `wingbeat serve` with a real broker: each option reaches the adapter.
+//! A server with a real broker: each option reaches the adapter.
 
 use wingbeat_engine::testing::Server;
 use wingbeat_testkit::{Folder, Identity, Program};
@@ -11,7 +11,7 @@ fn logs(options: &[&str], expected: &str) {
 }
 
 fn logs_with(variables: &[(&str, &str)], options: &[&str], expected: &str) {
-    let mut serve = wingbeat(&["serve", "--listen", "127.0.0.1:0"]);
+    let mut serve = wingbeat(&["serve", "--listen", "127.0.0.1:0", "--public", "news:*", "--history", "news:*"]);
     Program::start(serve.envs(variables.to_vec()).args(options)).stderr.up_to(expected);
 }
 
@@ -51,8 +51,8 @@ fn nats_credentials_are_read_from_the_file() {
 fn the_size_of_the_shared_log_is_logged_and_nats_replicas_are_asked_for() {
     let Some(nats) = Server::nats("") else { return };
     let url = nats.url();
-    let mut serve = wingbeat(&["serve", "--listen", "127.0.0.1:0", "--nats", &url]);
-    let mut first = Program::start(serve.env("WINGBEAT_SHARED_LOG_SIZE", "24MiB"));
+    let mut demo = wingbeat(&["demo", "--listen", "127.0.0.1:0", "--nats", &url]);
+    let mut first = Program::start(demo.env("WINGBEAT_SHARED_LOG_SIZE", "24MiB"));
     let log = first.stderr.up_to("the shared log may use");
     assert!(log.contains("may use 24.00 MiB, and histories and revocations may hold 6.00 MiB"), "{log}");
     // A single NATS server cannot keep three replicas. The second node logs that error once the first node has created

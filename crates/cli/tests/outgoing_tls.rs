@@ -17,7 +17,7 @@ const WEBHOOK_SECRET: &str = "whsec_q3Jx0mB7vTn5Lw2ZcK9aYd4RfH8uGs1E";
 
 /// `line` has the options, with spaces between them. The server runs in `folder`.
 fn serve(folder: &Folder, line: &str) -> Command {
-    let mut command = wingbeat(&["serve", "--listen", "127.0.0.1:0"]);
+    let mut command = wingbeat(&["serve", "--listen", "127.0.0.1:0", "--public", "news"]);
     command.args(line.split_whitespace()).current_dir(folder.join("."));
     command
 }
@@ -152,7 +152,7 @@ fn the_rules_show_each_policy_and_options_that_cannot_apply_are_refused() {
         ("--jwks http://127.0.0.1:PORT --jwks-ca ca.pem", false, "found a URL without TLS"),
         ("--jwks https://127.0.0.1:PORT --jwks-ca ca.pem --jwks-insecure", false, "found both"),
         ("--jwks https://127.0.0.1:PORT --jwks-ca empty.pem", false, "WINGBEAT_JWKS_CA: expected certificates"),
-        ("--public news --webhook-insecure", false, "expected --webhook with https://"),
+        ("--webhook-insecure", false, "expected --webhook with https://"),
         ("--broker-insecure --postgres postgres://127.0.0.1:PORT", false, "use sslmode=require"),
         ("--broker-insecure --redis redis://127.0.0.1:PORT", false, "expected rediss://"),
         ("--broker-ca ca.pem --redis rediss://127.0.0.1:PORT/#insecure", false, "found both"),

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use wingbeat::websocket::{CloseCode, Received};
+use wingbeat_engine::testing::Server;
 use wingbeat_testkit::frame::{FIN, TEXT, masked};
 use wingbeat_testkit::{Peer, Program, eventually, upgrade};
 
@@ -13,8 +14,8 @@ use crate::support::serve;
 
 const SOCKET: &str = "/socket/websocket?vsn=2.0.0";
 
-fn start(listen: &str) -> Program {
-    serve(&["--shared-port", "--listen", listen])
+fn start(broker: &Server, listen: &str) -> Program {
+    serve(&["--public", "news:*", "--state", "off", "--redis", &broker.url(), "--shared-port", "--listen", listen])
 }
 
 /// Counters of all clients together.
@@ -85,8 +86,8 @@ impl Drop for SetOnDrop<'_> {
 
 /// Restarts the server under the load of `clients`, and ends the old one with `signal`. Returns their counters, and
 /// whether the old server succeeded.
-fn restart(signal: &str, clients: usize) -> (Tally, bool) {
-    let mut old = start("127.0.0.1:0");
+fn restart(broker: &Server, signal: &str, clients: usize) -> (Tally, bool) {
+    let mut old = start(broker, "127.0.0.1:0");
     let (tally, is_over) = (Tally::default(), AtomicBool::new(false));
     let address = old.address();
     let is_in_order = std::thread::scope(|scope| {
@@ -97,7 +98,7 @@ fn restart(signal: &str, clients: usize) -> (Tally, bool) {
         }
         eventually("all are busy", || tally.replies.load(Ordering::Relaxed) > 5 * clients);
         eventually("all are there", || tally.opened.load(Ordering::Relaxed) == clients);
-        let _new = start(&address.to_string());
+        let _new = start(broker, &address.to_string());
         old.signal(signal);
         let is_in_order = old.wait().success();
         eventually("all are back", || tally.opened.load(Ordering::Relaxed) >= 2 * clients);
@@ -117,7 +118,8 @@ fn a_rolling_restart_closes_with_1012_and_refuses_nobody_in_real_time() {
     const CLIENTS: usize = 300;
 
     let _ = wingbeat::transport::listen::raise_open_files_limit();
-    let (tally, is_in_order) = restart("TERM", CLIENTS);
+    let Some(broker) = Server::redis("") else { return };
+    let (tally, is_in_order) = restart(&broker, "TERM", CLIENTS);
     assert!(is_in_order);
     assert_eq!(tally.restarts.into_inner(), CLIENTS, "each got 1012 before the end");
     assert_eq!((tally.broken.into_inner(), tally.refused.into_inner()), (0, 0));
@@ -129,7 +131,8 @@ fn a_rolling_restart_closes_with_1012_and_refuses_nobody_in_real_time() {
 fn a_killed_server_breaks_all_connections() {
     const CLIENTS: usize = 5;
 
-    let (tally, is_in_order) = restart("KILL", CLIENTS);
+    let Some(broker) = Server::redis("") else { return };
+    let (tally, is_in_order) = restart(&broker, "KILL", CLIENTS);
     assert!(!is_in_order);
     assert_eq!(tally.restarts.into_inner(), 0);
     assert!(tally.broken.into_inner() >= CLIENTS, "all of them lost their connection");

@@ -82,7 +82,7 @@ fn the_help_shows_no_secret_of_the_environment() {
     let ours =
         ["SECRET", "NATS", "REDIS", "POSTGRES", "BROKER_CA", "NATS_CREDENTIALS"].map(|name| format!("WINGBEAT_{name}"));
     let supabase = ["JWT_SECRET", "ANON_KEY", "SECRET_KEY"].map(|name| format!("SUPABASE_{name}"));
-    for args in [&["--help"][..], &["serve", "--help"], &["token", "verify", "--help"]] {
+    for args in [&["--help"][..], &["serve", "--help"], &["demo", "--help"], &["token", "verify", "--help"]] {
         let variables = ours.iter().chain(&supabase).map(|name| (name, MARKER));
         let ended = Ended::of(wingbeat(args).envs(variables).spawn().expect("the binary"));
         assert!(ended.stdout.contains("Usage"), "{ended:?}");
@@ -130,7 +130,7 @@ fn the_log_shows_no_secret_of_a_request() {
 
 fn assert_password_is_hidden(option: &str, server: &Server) {
     let url = server.url().replace("://", &format!("://default:{MARKER}@"));
-    assert_hidden(&log_of(&[option, &url], &[], &["refuses this node"]), option);
+    assert_hidden(&log_of(&["--public", "news", option, &url], &[], &["refuses this node"]), option);
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn the_log_shows_no_password_of_nats() {
 fn the_log_shows_no_password_of_postgres() {
     let Some(server) = Server::postgres("") else { return };
     let url = server.url().replace("postgres@", &format!("nobody:{MARKER}@"));
-    assert_hidden(&log_of(&["--postgres", &url], &[], &["refuses this node"]), "--postgres");
+    assert_hidden(&log_of(&["--public", "news", "--postgres", &url], &[], &["refuses this node"]), "--postgres");
 }
 
 #[test]

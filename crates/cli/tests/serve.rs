@@ -1,5 +1,4 @@
-//! `wingbeat serve`: what it prints, how it ends, the responses of its page and its login, and its errors, which have
-//! one line.
+//! `wingbeat serve` and `wingbeat demo`: what they serve and print, how they end, and their errors.
 
 use std::io::Write;
 use std::net::{TcpListener, TcpStream};
@@ -10,10 +9,16 @@ use wingbeat::client::{Message, OwnedMessage, WebSocket};
 use wingbeat_engine::testing::Server;
 use wingbeat_testkit::{Program, ask_to_end, eventually};
 
-use crate::support::{SECRET, serve, wingbeat};
+use crate::support::{SECRET, demo, run, serve, wingbeat};
+
+const API_KEY: &str = "0123456789abcdef";
 
 fn local() -> Program {
-    serve(&["--listen", "127.0.0.1:0"])
+    serve(&["--listen", "127.0.0.1:0", "--public", "news:*"])
+}
+
+fn chat() -> Program {
+    demo(&["--listen", "127.0.0.1:0"])
 }
 
 fn get(server: &Program, path: &str) -> String {
@@ -43,7 +48,7 @@ fn assert_refused(output: &Output, expected: &str) {
 
 #[test]
 fn the_page_and_its_policy() {
-    let server = local();
+    let server = chat();
     let answer = get(&server, "/");
     assert_eq!(status(&answer), "200");
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
@@ -61,7 +66,7 @@ fn the_page_and_its_policy() {
 
 #[test]
 fn the_login_returns_a_valid_token() {
-    let server = local();
+    let server = chat();
     let answer = post(&server, "/login", "application/json", r#"{"name":" Ada  Lovelace "}"#);
     assert_eq!(status(&answer), "200", "{answer}");
     let body: Value = serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap();
@@ -78,7 +83,7 @@ fn the_login_returns_a_valid_token() {
 
 #[test]
 fn the_login_refuses_invalid_requests() {
-    let server = local();
+    let server = chat();
     let long = format!(r#"{{"name":"{}"}}"#, "n".repeat(25));
     let longer = format!(r#"{{"name":"{}"}}"#, "n".repeat(3000));
     for (media_type, body, expected) in [
@@ -98,14 +103,65 @@ fn the_login_refuses_invalid_requests() {
 
 #[test]
 fn serve_is_the_default_command() {
-    let server = Program::listening(wingbeat(&[]).env("PORT", "0").env("WINGBEAT_SECRET", SECRET));
+    let server = Program::listening(wingbeat(&[]).env("PORT", "0").env("WINGBEAT_PUBLIC", "news:*"));
     assert!(server.place.starts_with("http://127.0.0.1:"), "{}", server.place);
-    assert_eq!(status(&get(&server, "/")), "200");
+    assert_eq!(status(&get(&server, "/socket/longpoll?vsn=2.0.0")), "200");
+    assert_eq!(status(&get(&server, "/")), "404");
 }
 
 #[test]
-fn without_a_secret_it_uses_a_random_one() {
-    let mut server = Program::listening(wingbeat(&["--listen", "127.0.0.1:0"]).env("WINGBEAT_THREADS", "1"));
+fn without_a_key_or_a_public_topic_serve_refuses_to_start_and_shows_the_command_of_the_readme() {
+    let readme = include_str!("../../../README.md").lines();
+    let commands = readme.skip_while(|line| !line.starts_with("export WINGBEAT_JWT_SECRET")).take(2);
+    let commands: Vec<_> = commands.map(|line| line.split(" &").next().unwrap()).collect();
+    assert_eq!(commands.len(), 2);
+    for args in [
+        &[][..],
+        &["serve"],
+        &["serve", "--check"],
+        &["serve", "--api-key", API_KEY],
+        &["serve", "--redis", "redis://127.0.0.1:1"],
+        &["serve", "--inspect"],
+        &["serve", "--supabase", "--standalone"],
+        &["serve", "--supabase", "--allow", "inbox:{sub}"],
+    ] {
+        let output = wingbeat(args).env("PORT", "0").output().unwrap();
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(1), "{args:?}: {stderr}");
+        assert!(output.stdout.is_empty(), "{args:?}");
+        for command in commands.iter().chain(&["wingbeat demo"]) {
+            assert!(stderr.contains(command), "{args:?}: {stderr}");
+        }
+    }
+}
+
+#[test]
+fn the_demo_takes_no_access_rules() {
+    for args in [&["demo", "--public", "news:*"][..], &["demo", "--jwt-secret", SECRET], &["demo", "--supabase"]] {
+        let ended = run(&[args, &["--check"]].concat(), b"");
+        assert_eq!(ended.status, Some(2), "{ended:?}");
+    }
+}
+
+#[test]
+fn a_shared_port_requires_a_broker() {
+    for command in [&["serve", "--public", "news:*"][..], &["serve", "--supabase"], &["demo"]] {
+        let with_flag = wingbeat(command).args(["--listen", "127.0.0.1:0", "--shared-port"]).output().unwrap();
+        assert_refused(&with_flag, "--shared-port or WINGBEAT_SHARED_PORT: expected --nats, --redis or --postgres");
+        let variables = [("WINGBEAT_SHARED_PORT", "true"), ("WINGBEAT_REDIS", "")];
+        let with_variable = wingbeat(command).arg("--check").envs(variables).output().unwrap();
+        assert_refused(&with_variable, "stop the old server before you start the new one");
+        for broker in ["nats", "redis", "postgres"] {
+            let option = format!("--{broker}={broker}://ann@127.0.0.1:1");
+            let ended = run(&[command, &["--check", "--shared-port", &option]].concat(), b"");
+            assert_eq!(ended.status, Some(0), "{ended:?}");
+        }
+    }
+}
+
+#[test]
+fn without_a_secret_the_demo_uses_a_random_one() {
+    let mut server = Program::listening(wingbeat(&["demo", "--listen", "127.0.0.1:0"]).env("WINGBEAT_THREADS", "1"));
     assert_eq!(status(&get(&server, "/")), "200");
     server.signal("INT");
     assert!(server.wait().success());
@@ -131,7 +187,7 @@ fn sigint_and_sigterm_end_it_before_the_drain_times_out() {
 fn a_port_in_use_is_an_error() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
-    let output = wingbeat(&["serve", "--listen", &address]).env("WINGBEAT_SECRET", SECRET).output().unwrap();
+    let output = wingbeat(&["demo", "--listen", &address]).env("WINGBEAT_SECRET", SECRET).output().unwrap();
     assert_refused(&output, &format!("cannot listen on {address}"));
 }
 
@@ -154,8 +210,7 @@ fn empty_variables_count_as_not_set() {
     let help = String::from_utf8(wingbeat(&["serve", "--help"]).output().unwrap().stdout).unwrap();
     let words = help.split(|letter: char| !letter.is_ascii_uppercase() && letter != '_');
     let mut empty: Vec<_> = words.filter(|word| word.contains('_') || *word == "PORT").map(|name| (name, "")).collect();
-    // A variable of the standalone server selects that server instead of the chat, even if the variable is empty. The
-    // standalone server needs a key or a public topic to start, so set a public topic.
+    // The server needs a key or a public topic to start.
     empty.push(("WINGBEAT_PUBLIC", "news:*"));
     assert!(empty.contains(&("WINGBEAT_REDIS", "")) && empty.contains(&("WINGBEAT_SECRET", "")));
     for args in [&["serve", "--listen", "127.0.0.1:0"][..], &["--listen", "127.0.0.1:0"]] {
@@ -165,17 +220,26 @@ fn empty_variables_count_as_not_set() {
 }
 
 #[test]
-fn no_chat_and_supabase_leave_out_only_the_chat() {
-    for flags in [&["--no-chat"][..], &["--supabase"], &["--no-chat", "--supabase"]] {
-        let args = [&["serve", "--listen", "127.0.0.1:0", "--api-key", "0123456789abcdef"], flags].concat();
-        let server = Program::listening(&mut wingbeat(&args));
-        for path in ["/", "/page/chat.js", "/login", "/session", "/socket/websocket", "/socket/longpoll"] {
-            assert_eq!(status(&get(&server, path)), "404", "{path}");
+fn serve_has_no_chat_and_only_the_sockets_that_its_options_ask_for() {
+    let secret = "0f3c9a1d7b5e4826".repeat(2);
+    for (flags, has_standalone, has_supabase) in [
+        (&["--public", "news:*"][..], true, false),
+        (&["--supabase"], false, true),
+        (&["--supabase", "--public", "news:*"], true, true),
+        (&["--supabase", "--standalone", "--jwt-secret", &secret], true, true),
+    ] {
+        let args = [&["serve", "--listen", "127.0.0.1:0", "--api-key", API_KEY], flags].concat();
+        let server = Program::listening(wingbeat(&args).env("WINGBEAT_JWKS", ""));
+        for path in ["/", "/page/chat.js", "/login", "/session"] {
+            assert_eq!(status(&get(&server, path)), "404", "{flags:?}: {path}");
+        }
+        for path in ["/socket/websocket", "/socket/longpoll"] {
+            assert_eq!(status(&get(&server, path)) != "404", has_standalone, "{flags:?}: {path}");
         }
         assert_eq!(status(&get(&server, "/ready")), "200");
         assert_eq!(status(&post(&server, "/api/broadcast", "application/json", "{}")), "401");
         let realtime = post(&server, "/realtime/v1/api/broadcast", "application/json", "{}");
-        assert_eq!(status(&realtime), if flags.contains(&"--supabase") { "401" } else { "404" });
+        assert_eq!(status(&realtime), if has_supabase { "401" } else { "404" }, "{flags:?}");
     }
 }
 
@@ -183,7 +247,7 @@ fn no_chat_and_supabase_leave_out_only_the_chat() {
 #[test]
 fn a_full_disk_for_standard_output_does_not_stop_the_start() {
     let full = std::fs::File::create("/dev/full").unwrap();
-    let mut server = Program::start(wingbeat(&["--listen", "127.0.0.1:0"]).stdout(full));
+    let mut server = Program::start(wingbeat(&["--listen", "127.0.0.1:0", "--public", "news:*"]).stdout(full));
     server.stderr.up_to("cannot write to standard output");
     server.signal("TERM");
     assert!(server.wait().success());
@@ -192,7 +256,8 @@ fn a_full_disk_for_standard_output_does_not_stop_the_start() {
 #[test]
 fn a_server_that_listens_already_keeps_its_port() {
     let first = local();
-    let output = wingbeat(&["--listen", &first.address().to_string()]).env("WINGBEAT_SECRET", SECRET).output().unwrap();
+    let mut second = wingbeat(&["--listen", &first.address().to_string(), "--public", "news:*", "--state", "off"]);
+    let output = second.env("RUST_LOG", "warn").output().unwrap();
     assert_refused(&output, &format!("cannot listen on {}", first.address()));
 }
 
@@ -255,7 +320,7 @@ fn an_invalid_jwks_file_is_refused_in_one_line() {
 
 #[test]
 fn supabase_is_off_by_default() {
-    let mut command = wingbeat(&["serve", "--listen", "127.0.0.1:0"]);
+    let mut command = wingbeat(&["serve", "--listen", "127.0.0.1:0", "--public", "news:*"]);
     let server = Program::listening(command.env("WINGBEAT_SECRET", SECRET).env("SUPABASE_JWT_SECRET", "short"));
     assert_eq!(status(&post(&server, "/realtime/v1/api/broadcast", "application/json", "{}")), "404");
 }
@@ -263,7 +328,7 @@ fn supabase_is_off_by_default() {
 #[test]
 fn the_server_accepts_more_connections_than_the_soft_limit_for_files() {
     let mut command = Command::new("sh");
-    command.args(["-c", "ulimit -Sn 64 && exec \"$0\" serve --listen 127.0.0.1:0", env!("CARGO_BIN_EXE_wingbeat")]);
+    command.args(["-c", "ulimit -Sn 64 && exec \"$0\" demo --listen 127.0.0.1:0", env!("CARGO_BIN_EXE_wingbeat")]);
     let server = Program::listening(command.env("WINGBEAT_SECRET", SECRET).env("WINGBEAT_THREADS", "1"));
     let waiting: Vec<_> = (0..100).map(|_| TcpStream::connect(server.address()).unwrap()).collect();
     assert!(get(&server, "/").starts_with("HTTP/1.1 200"));
@@ -275,7 +340,7 @@ fn the_server_accepts_more_connections_than_the_soft_limit_for_files() {
 #[tokio::test]
 async fn messages_that_a_silent_broker_does_not_take_are_refused_and_logged() {
     let Some(broker) = Server::redis("") else { return };
-    let mut command = wingbeat(&["serve", "--listen", "127.0.0.1:0", "--redis", &broker.url()]);
+    let mut command = wingbeat(&["demo", "--listen", "127.0.0.1:0", "--redis", &broker.url()]);
     command.env("WINGBEAT_MEMORY", "64MiB");
     let mut server = Program::listening(command.env("WINGBEAT_RATE_LIMITS", "off").env("RUST_LOG", "warn"));
     // The chat accepts no token until it has read the logouts from the broker.

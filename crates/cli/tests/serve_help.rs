@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use clap::{Args as _, Command};
-
 use crate::support::{run, wingbeat};
 
 fn help() -> String {
@@ -64,9 +62,9 @@ fn each_option_has_a_group() {
     headings.dedup();
     let expected = [
         "Common options",
-        "Standalone server: other token keys and claims",
-        "Standalone server: HTTP API and webhook",
-        "Standalone server: connections",
+        "Other token keys and claims",
+        "HTTP API and webhook",
+        "Connections",
         "Network, TLS and proxies",
         "Clustering",
         "Monitoring",
@@ -77,14 +75,14 @@ fn each_option_has_a_group() {
 }
 
 #[test]
-fn the_help_says_which_options_replace_the_chat() {
-    let help = help();
-    let (introduction, _) = help.split_once("Usage:").unwrap();
-    let standalone = wingbeat_standalone::Options::augment_args(Command::new("standalone"));
-    for (name, heading) in options(&help) {
-        let replaces_chat = standalone.get_arguments().any(|option| option.get_long() == Some(name));
-        let says_so = heading.starts_with("Standalone server") || introduction.contains(&format!("--{name},"));
-        assert_eq!(says_so, replaces_chat, "--{name}");
+fn the_demo_has_its_options_in_the_same_groups() {
+    let (of_serve, of_demo) = (help(), run(&["demo", "--help"], b"").stdout);
+    let (of_serve, of_demo) = (options(&of_serve), options(&of_demo));
+    for name in ["listen", "tls-cert", "nats", "redis", "postgres", "inspect"] {
+        assert!(of_demo.iter().any(|(option, _)| *option == name), "--{name}");
+    }
+    for option in of_demo {
+        assert!(of_serve.contains(&option), "{option:?}");
     }
 }
 

@@ -27,6 +27,11 @@ pub(crate) fn serve(args: &[&str]) -> Program {
     Program::listening(wingbeat(&["serve"]).args(args).env("WINGBEAT_SECRET", SECRET))
 }
 
+/// Starts `wingbeat demo` with [`SECRET`] and these arguments.
+pub(crate) fn demo(args: &[&str]) -> Program {
+    Program::listening(wingbeat(&["demo"]).args(args).env("WINGBEAT_SECRET", SECRET))
+}
+
 /// Runs the binary with this input until it ends.
 pub(crate) fn run(args: &[&str], input: &[u8]) -> Ended {
     let mut child = wingbeat(args).spawn().expect("the binary");

@@ -24,8 +24,16 @@ pub(super) const KEY_VARIABLES: &[&str] = &[
     "WINGBEAT_JWKS",
 ];
 
-const NO_KEY: &str = "expected a key for tokens, found none or an empty one: set WINGBEAT_JWT_SECRET, or give \
-                      --jwt-key FILE or --jwks URL. A server needs no key if --public is its only rule";
+/// This is the first thing that `wingbeat` prints without arguments, so it includes the command of the README.
+const NO_KEY: &str = "\
+expected a key for tokens, found none or an empty one: set WINGBEAT_JWT_SECRET, or give --jwt-key FILE or --jwks URL. \
+A server needs no key if --public is its only rule.
+
+To start a server with an inbox for each user, run:
+  export WINGBEAT_JWT_SECRET=$(openssl rand -hex 32) WINGBEAT_API_KEY=$(openssl rand -hex 32)
+  wingbeat serve --allow 'inbox:{sub}' --history 'inbox:*'
+
+To try the demo chat, run `wingbeat demo`.";
 
 #[derive(Args, Default, PartialEq)]
 pub(super) struct VerifierOptions {

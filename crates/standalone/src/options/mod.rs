@@ -11,7 +11,6 @@ mod state_file;
 mod values;
 
 use std::error::Error;
-use std::ffi::OsStr;
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -44,9 +43,9 @@ const LINGER: Duration = Duration::from_secs(5);
 
 /// The options of the standalone server, for `#[command(flatten)]`.
 #[derive(Args, Default, PartialEq)]
-#[command(next_help_heading = "Standalone server (any of these options replaces the chat)")]
+#[command(next_help_heading = "Standalone server")]
 pub struct Options {
-    /// Never fall back to the demo chat, so that the server refuses to start if its key is missing
+    /// With --supabase, always serve /socket too, so that the server refuses to start if the key for /socket is missing
     #[arg(long, env = "WINGBEAT_STANDALONE")]
     standalone: bool,
     #[command(flatten)]
@@ -72,8 +71,8 @@ pub struct Options {
     /// allows tokens without iat [default: 1d]
     #[arg(long, value_name = "TIME", env = "WINGBEAT_REVOKE_FOR")]
     revoke_for: Option<String>,
-    /// Without a broker, keep revocations and online users in this file across restarts; off keeps none [default: a
-    /// file named after the address, in the system's state directory]
+    /// Without a broker, keep histories, revocations and online users in this file across restarts; off keeps none
+    /// [default: a file named after the address, in the system's state directory]
     #[arg(long, value_name = "FILE", env = "WINGBEAT_STATE")]
     state: Option<PathBuf>,
     /// Send a POST request to this URL when a user comes online or goes offline
@@ -146,15 +145,11 @@ impl CheckedOptions {
 }
 
 impl Options {
-    /// Returns `true` if any of these options is set, in which case `wingbeat serve` runs the standalone server.
-    ///
-    /// An empty environment variable counts as set. Otherwise, a deployment that has lost its settings would fall back
-    /// to the demo chat, which anyone can join.
+    /// Returns `true` if any of these options is set, in which case `wingbeat serve --supabase` also serves the
+    /// standalone server's socket.
     #[must_use]
     pub fn are_given(&self) -> bool {
-        let command = Self::augment_args(clap::Command::new(""));
-        let is_lost = |name: &OsStr| is_empty(name) || is_empty(format!("{}_FILE", name.display()).as_ref());
-        *self != Self::default() || command.get_arguments().filter_map(clap::Arg::get_env).any(is_lost)
+        *self != Self::default()
     }
 
     /// Returns `true` if `--api-listen` is set, in which case the server's last listener serves the HTTP API.
@@ -274,7 +269,7 @@ impl Options {
     /// one of these values, the server is more open than intended, or refuses all users.
     fn warn_of_empty_variables(&self) {
         if !self.has_users()
-            && let Some(name) = KEY_VARIABLES.iter().find(|name| is_empty(name.as_ref()))
+            && let Some(name) = KEY_VARIABLES.iter().find(|name| is_empty(name))
         {
             tracing::warn!(
                 "{name} is empty, so the server refuses every token, and revocations are off; set a key, or remove \
@@ -287,7 +282,7 @@ impl Options {
             ("WINGBEAT_ORIGIN", self.origin.is_empty(), "all pages may connect"),
             ("WINGBEAT_API_LISTEN", self.api_listen.is_none(), "the HTTP API is on the port for clients"),
         ] {
-            if is_unset && is_empty(name.as_ref()) {
+            if is_unset && is_empty(name) {
                 tracing::warn!("{name} is empty, so {effect}");
             }
         }
@@ -351,7 +346,7 @@ fn listed(given: &[String], none: &str) -> Result<String, String> {
     Ok(if given.is_empty() { none.into() } else { each(given, |value| Ok(value.to_owned()))?.join(" ") })
 }
 
-fn is_empty(variable: &OsStr) -> bool {
+fn is_empty(variable: &str) -> bool {
     std::env::var_os(variable).is_some_and(|value| value.is_empty())
 }
 
