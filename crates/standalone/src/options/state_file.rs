@@ -10,10 +10,15 @@ use wingbeat::transport::listen::ListenAddress;
 /// Returns the file that `--state` names, or else the default. `None` if the server keeps no state file.
 pub(super) fn choose(given: Option<PathBuf>, address: &ListenAddress) -> Option<PathBuf> {
     match given {
-        Some(path) if path == Path::new("off") => None,
+        Some(path) if is_off(&path) => None,
         Some(path) => Some(path),
         None => Some(default_directory().join(file_name(address)?)),
     }
+}
+
+/// Also accepts the words that YAML and other programs use, because each would otherwise name a file.
+fn is_off(path: &Path) -> bool {
+    ["off", "false", "none"].into_iter().any(|word| path.as_os_str().eq_ignore_ascii_case(word))
 }
 
 fn default_directory() -> PathBuf {
@@ -58,6 +63,14 @@ fn file_name(address: &ListenAddress) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_word_for_off_names_no_file() {
+        let address = ListenAddress::Tcp(([127, 0, 0, 1], 4000).into());
+        for (given, is_file) in [("off", false), ("OFF", false), ("False", false), ("none", false), ("./off", true)] {
+            assert_eq!(choose(Some(given.into()), &address).is_some(), is_file, "{given}");
+        }
+    }
 
     #[test]
     fn a_server_finds_its_file_under_each_address_of_this_machine() {
