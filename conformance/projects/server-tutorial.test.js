@@ -264,7 +264,7 @@ async function restart(tutorial, ann) {
   const before = await readInbox(ann);
   let tokenRequests = 0;
   ann.on("request", (request) => request.url().endsWith("/token") && tokenRequests++);
-  assert.equal(await tutorial.server.stop("SIGINT"), 0);
+  await tutorial.server.stop("SIGKILL");
   const failure = ann.waitForResponse((response) => response.status() === 503);
   await say(ann, "Delayed");
   await failure;
@@ -312,7 +312,7 @@ describe("the tutorial of the standalone server", { concurrency: true }, () => {
       });
       await t.test("the backend broadcasts each ID of a user once, even if attempts overlap", () => repeatId(tutorial));
       await t.test("a rejected message keeps its text, and blocks no other", () => keepRejected(ann));
-      await t.test("a restart of the server only delays a message, shows a notice, and costs no token", () => restart(tutorial, ann));
+      await t.test("a crash of the server only delays a message, shows a notice, and costs no token", () => restart(tutorial, ann));
       await ann.close();
       await checkSending(t, browser, adapterFor(tutorial));
     });

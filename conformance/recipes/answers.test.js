@@ -111,7 +111,7 @@ test("a page that was away recovers more pieces than the history's message limit
   assert.equal(await answer.whole, textOf(50));
 });
 
-test("a restart loses the history, but not the answer of a page that has all earlier pieces", limit, async (t) => {
+test("a crash loses the history, but not the answer of a page that has all earlier pieces", limit, async (t) => {
   const flags = `${ALLOW} --history answer:* --listen ${await holdAddress()}`;
   const old = await serve(t, flags, { PORT: undefined });
   const socket = connect(old);

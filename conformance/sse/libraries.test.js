@@ -14,7 +14,7 @@ async function startServer(t) {
   const address = await holdAddress();
   const start = () => serve(t, `--listen ${address} --allow news --history news`, { PORT: undefined });
   const server = await start();
-  return { url: `${server.url}/socket/sse?topic=news`, restart: () => server.stop("SIGTERM").then(start) };
+  return { url: `${server.url}/socket/sse?topic=news`, restart: () => server.stop("SIGKILL").then(start) };
 }
 
 test("a process that only runs the recipe for eventsource 5 outlives a restart", limit, async (t) => {

@@ -138,13 +138,25 @@ describe("revocations in the state file", { concurrency: 2 }, () => {
     await api(first, "revoke", { id: "ann" });
     await first.stop();
     const whole = readFileSync(path, "latin1");
-    for (const damaged of ["", "no database", whole.slice(0, 8_192), whole.replaceAll("ann", "bob")]) {
+    for (const damaged of ["no database", whole.slice(0, 8_192), whole.replaceAll("ann", "bob")]) {
       writeFileSync(path, damaged, "latin1");
       const server = launch(t, flags);
       await server.untilPrints(/state\.db: the file is damaged .* Restore it from a backup/);
       assert.notEqual((await server.exited)[0], 0);
       assert.equal(readFileSync(path, "latin1"), damaged);
     }
+  });
+
+  test("an empty file is a new one", limit, async (t) => {
+    const { path, flags } = stateFile(t);
+    mkdirSync(stateFolder(t));
+    writeFileSync(path, "");
+    const { ino } = statSync(path);
+    const servers = await Promise.all([serve(t, flags), serve(t, flags)]);
+    assert.deepEqual(await Promise.all(servers.map((server, id) => api(server, "revoke", { id }))), [{}, {}]);
+    const third = await serve(t, flags);
+    for (const id of [0, 1]) await assertRejected(third, oldToken(id));
+    assert.equal(statSync(path).ino, ino, "a file that is a mount point cannot be replaced");
   });
 
   test("without a writable directory a logout takes effect, says so, and is stored once there is one", limit, async (t) => {
@@ -172,8 +184,9 @@ describe("revocations in the state file", { concurrency: 2 }, () => {
       renameSync(`${path}.old`, path);
     },
     "overwritten with a backup": (path, backup) => writeFileSync(path, backup),
-    "emptied and then deleted": async (path, _, server) => {
-      writeFileSync(path, "");
+    emptied: (path) => writeFileSync(path, ""),
+    "damaged and then deleted": async (path, _, server) => {
+      writeFileSync(path, "no database");
       await server.untilPrints(/the file is damaged/);
       rmSync(path);
     },
@@ -197,7 +210,7 @@ describe("revocations in the state file", { concurrency: 2 }, () => {
     });
   }
 
-  test("a server with a webhook starts on a disk that fails every write", limit, async (t) => {
+  test("a server with a webhook starts and reports on a disk that fails every write", limit, async (t) => {
     const { path, flags } = stateFile(t);
     const backend = await startBackend(t);
     const first = await serve(t, flags, backend.variables);
@@ -210,8 +223,13 @@ describe("revocations in the state file", { concurrency: 2 }, () => {
     symlinkSync("nowhere", `${path}-journal`);
     const second = await serve(t, `${flags} --offline-after 1s`, backend.variables);
     await assertRejected(second, oldToken(7));
+    await eventually("the user is offline", () => backend.events().includes("user.offline ann"));
+
     rmSync(`${path}-journal`);
-    await untilEvents(backend, "user.online ann", "user.offline ann");
+    await second.untilPrints(/the state file is up to date again/);
+    await second.stop("SIGTERM");
+    const third = await serve(t, `${flags} --offline-after 1h`, backend.variables);
+    assert.deepEqual((await eventually("the list is ready", () => api(third, "online"))).users, []);
   });
 
   test("a read-only file is still enforced", { ...limit, skip: process.getuid?.() === 0 && "root may write anything" }, async (t) => {
@@ -270,6 +288,22 @@ describe("online users in the state file", { concurrency: 2 }, () => {
       assert.equal(readdirSync(stateFolder(t)).filter((name) => name.endsWith(".lock")).length, 1);
     });
   }
+
+  test("the server writes its users at most once a second", limit, async (t) => {
+    const { path, flags } = stateFile(t);
+    const backend = await startBackend(t);
+    const start = performance.now();
+    const server = await serve(t, `${flags} --offline-after 1s`, backend.variables);
+    for (let sub = 0; sub < 15; sub++) {
+      const user = await User.connect(server, sign({ sub }));
+      await eventually("the user is listed", async () => (await api(server, "online")).users.includes(`${sub}`));
+      user.socket.close();
+    }
+    await eventually("all are reported", () => backend.requests.length === 30);
+    // SQLite counts the transactions in the file's header. Two have created the file.
+    const writes = readFileSync(path).readUInt32BE(24) - 2;
+    assert.ok(writes <= 1 + (performance.now() - start) / 1_000, `${writes} writes`);
+  });
 
   test("a report that the backend has not accepted is repeated after a crash", limit, async (t) => {
     const { flags } = stateFile(t);

@@ -8,6 +8,7 @@ mod crowds;
 mod deploys;
 mod given_up;
 mod outages;
+mod restarts;
 mod slow;
 
 use std::time::Duration;

@@ -3,9 +3,14 @@
 //! A node remembers the keys of the calls that it has received. Other nodes do not know these keys, but they compute
 //! the same id for the call. The broker appends each id to the shared log only once, and each node delivers a bundle
 //! with an id only once. The same id also makes it safe to retry a call whose outcome is unknown.
+//!
+//! A node without a broker passes its keys to the next server, in the state file.
 
-use std::time::Instant;
+use std::cmp::Reverse;
+use std::fmt;
+use std::time::{Duration, Instant};
 
+use bytes::{Buf as _, BufMut as _};
 use http::HeaderMap;
 use sha2::{Digest as _, Sha256};
 
@@ -24,6 +29,9 @@ const MAX_KEY_BYTES: usize = 255;
 /// unsafe.
 const MAX_KEYS: usize = held_at_rate(11_000);
 
+/// The size of a call in a state file: its key (u64), its id (u64) and its age in milliseconds (u32), all big-endian.
+const SAVED_CALL_BYTES: usize = 20;
+
 /// A call with an `Idempotency-Key`. Nodes of all releases must compute the same `id` for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct KeyedCall {
@@ -36,7 +44,7 @@ pub(super) struct KeyedCall {
 
 /// The keys of this node's recent calls.
 #[derive(Default)]
-pub(super) struct RecentCalls {
+pub(crate) struct RecentCalls {
     calls: RecentHashes<RememberedCall>,
 }
 
@@ -112,6 +120,40 @@ impl RecentCalls {
             begun.is_sent = true;
         }
     }
+
+    /// Encodes the calls of a node without a broker, oldest first.
+    pub(crate) fn save(&self, now: Instant) -> Vec<u8> {
+        let calls = self.calls.iter().map(|(key, call, at)| (now.saturating_duration_since(at), key, call.id));
+        let mut calls = Vec::from_iter(calls.filter(|(age, ..)| *age < KNOWN_FOR));
+        calls.sort_unstable_by_key(|(age, ..)| Reverse(*age));
+        let mut output = Vec::with_capacity(calls.len() * SAVED_CALL_BYTES);
+        for (age, key, id) in calls {
+            output.put_u64(key);
+            output.put_u64(u64::from_ne_bytes(id));
+            output.put_u32(age.as_millis() as u32);
+        }
+        output
+    }
+
+    /// Reads what [`save`](Self::save) has returned `downtime` ago.
+    pub(crate) fn load(mut saved: &[u8], downtime: Duration, now: Instant) -> Self {
+        let mut recent = Self::default();
+        while saved.len() >= SAVED_CALL_BYTES {
+            let key = saved.get_u64();
+            let id = saved.get_u64().to_ne_bytes();
+            let age = downtime + Duration::from_millis(saved.get_u32().into());
+            if age < KNOWN_FOR {
+                recent.calls.insert(key, RememberedCall { id, is_sent: true }, now.checked_sub(age).unwrap_or(now));
+            }
+        }
+        recent
+    }
+}
+
+impl fmt::Debug for RecentCalls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RecentCalls").finish_non_exhaustive()
+    }
 }
 
 fn prefix(hash: &[u8]) -> u64 {
@@ -120,8 +162,6 @@ fn prefix(hash: &[u8]) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use serde_json::value::RawValue;
     use wingbeat_base::SeededRandom;
 
@@ -150,6 +190,19 @@ mod tests {
         assert_eq!([2, 1].map(|key| sends(&mut recent, key, late)), [Err(429), Ok(false)]);
         let freed_at = recent.calls.next_release().unwrap();
         assert_eq!([2, 1].map(|key| sends(&mut recent, key, freed_at)), [Ok(true); 2]);
+    }
+
+    #[test]
+    fn a_restart_does_not_change_when_a_key_expires() {
+        let (mut recent, start) = (RecentCalls::default(), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        for second in 0..100 {
+            assert_eq!(sends(&mut recent, second, at(second)), Ok(true));
+        }
+        let mut loaded = RecentCalls::load(&recent.save(at(100)), Duration::from_secs(30), at(130));
+        for key in 0..100 {
+            assert_eq!(sends(&mut loaded, key, at(170)), Ok(key <= 50), "{key}");
+        }
     }
 
     #[test]

@@ -29,7 +29,8 @@ use bytes::Bytes;
 use failure::{ApiFailure, respond};
 use http::header::CONTENT_ENCODING;
 use http::{HeaderMap, Method, StatusCode};
-use idempotency::{KeyedCall, RecentCalls};
+use idempotency::KeyedCall;
+pub(crate) use idempotency::RecentCalls;
 use keys::ApiKeys;
 pub use options::ApiOptions;
 pub(crate) use options::KEY_VARIABLE;
@@ -113,7 +114,6 @@ struct Api {
     is_dry_run: bool,
     bucket: Mutex<Bucket>,
     started_at: tokio::time::Instant,
-    recent: Mutex<RecentCalls>,
     /// Each kind of warning has its own throttle, so that a flood of requests with wrong keys cannot suppress the other
     /// warnings.
     key_warnings: LogThrottle,
@@ -141,7 +141,6 @@ pub(crate) fn mounts(
         is_dry_run: limits.dry_run,
         bucket: Mutex::default(),
         started_at: tokio::time::Instant::now(),
-        recent: Mutex::default(),
         key_warnings: LogThrottle::new(WARN_EVERY),
         rate_warnings: LogThrottle::new(WARN_EVERY),
         server_warnings: LogThrottle::new(WARN_EVERY),
@@ -266,13 +265,13 @@ impl Api {
         let send = |attempt| self.handle.pubsub().begin_batch(messages, attempt, Priority::Broadcast);
         let confirmed = match keyed {
             // Send while holding the lock, so that a retry on another thread cannot send the messages a second time.
-            Some(call) => self.recent.lock().begin(call, Instant::now(), send)?,
+            Some(call) => self.handle.recent_calls().lock().begin(call, Instant::now(), send)?,
             None => send(BatchAttempt::default())?,
         };
         let Some(confirmed) = confirmed else { return Ok(()) };
         confirm_appended(confirmed).await?;
         if let Some(call) = keyed {
-            self.recent.lock().handle_confirmed(call);
+            self.handle.recent_calls().lock().handle_confirmed(call);
         }
         Ok(())
     }

@@ -24,6 +24,7 @@ const SESSION_ENDS_WITHIN: Duration = Duration::from_secs(60);
 
 const NOT_STORED: &str = "the revocation is in effect, but was not stored, so a restart would undo it";
 const NOT_WRITABLE: &str = "the server cannot write its state file";
+const NO_LOCKS: &str = "the file system of the state file has no working locks, as on some network shares";
 
 /// The error returned by [`EndpointHandle::revoke`] and [`EndpointHandle::revoke_session`].
 ///
@@ -85,8 +86,8 @@ impl EndpointHandle {
         }
         let revoked = async { carry_out(self, &request::revoke(body.to_string().as_bytes())?).await };
         match revoked.await {
-            Ok(true) => Ok(()),
-            Ok(false) => Err(RevokeError(format!("{NOT_STORED}: {NOT_WRITABLE}"))),
+            Ok(None) => Ok(()),
+            Ok(Some(cause)) => Err(RevokeError(format!("{NOT_STORED}: {cause}"))),
             Err(failure) => Err(RevokeError(failure.message)),
         }
     }
@@ -95,15 +96,13 @@ impl EndpointHandle {
 /// Answers an API call. A state file that the server may not write causes no error status, because a retry would not
 /// help.
 pub(super) async fn revoke(handle: &EndpointHandle, request: &RevokeRequest) -> Result<Bytes, ApiFailure> {
-    if carry_out(handle, request).await? {
-        return Ok("{}".into());
-    }
-    Ok(format!(r#"{{"stored":false,"message":"{NOT_STORED}: {NOT_WRITABLE}"}}"#).into())
+    let Some(cause) = carry_out(handle, request).await? else { return Ok("{}".into()) };
+    Ok(format!(r#"{{"stored":false,"message":"{NOT_STORED}: {cause}"}}"#).into())
 }
 
 /// Returns only when the broker or the state file has the revocations, and late enough that a token which the
-/// caller signs afterward is valid. Returns `false` if the server may not write its state file.
-async fn carry_out(handle: &EndpointHandle, request: &RevokeRequest) -> Result<bool, ApiFailure> {
+/// caller signs afterward is valid. Returns the cause if the server cannot write its state file at all.
+async fn carry_out(handle: &EndpointHandle, request: &RevokeRequest) -> Result<Option<&'static str>, ApiFailure> {
     check_enforcement(handle, request).await?;
     let called_at = wall_time();
     let revocations = revocations_of(request, called_at);
@@ -135,8 +134,9 @@ async fn carry_out(handle: &EndpointHandle, request: &RevokeRequest) -> Result<b
     tokio::time::sleep(Revocation::at(called_at).time_until_next_second(wall_time())).await;
     confirm_removal(handle, &request.ids, request.topics.as_deref().unwrap_or_default()).await?;
     match stored {
-        Ok(()) => Ok(true),
-        Err(NotStored::NotWritable) => Ok(false),
+        Ok(()) => Ok(None),
+        Err(NotStored::NotWritable) => Ok(Some(NOT_WRITABLE)),
+        Err(NotStored::NoLocks) => Ok(Some(NO_LOCKS)),
         Err(NotStored::Failed) => Err(ApiFailure::unavailable(format!(
             "{NOT_STORED}: the disk of the state file is full, slow or failing; try again"
         ))),
@@ -175,7 +175,7 @@ fn add_to_node(handle: &EndpointHandle, revocations: &[(RevocationKey, Revocatio
 /// Waits until the state file has the revocations, and the other server of a deploy has had time to read them.
 async fn confirm_stored(handle: &EndpointHandle) -> Result<(), NotStored> {
     let Some(state_file) = handle.state_file() else { return Ok(()) };
-    state_file.flush(CONFIRM_TIMEOUT).await?;
+    state_file.flush_now(CONFIRM_TIMEOUT).await?;
     tokio::time::sleep(2 * POLL_INTERVAL).await;
     Ok(())
 }

@@ -63,6 +63,16 @@ impl<V> RecentHashes<V> {
         newest.entries.insert_unique(hash, entry, |entry| u64::from_ne_bytes(entry.hash));
     }
 
+    /// Each hash with its value and the time when it was added, including the expired ones that still take memory.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, &V, Instant)> {
+        self.slices.iter().flat_map(|slice| {
+            slice.entries.iter().map(|entry| {
+                let added_at = slice.start + Duration::from_millis(entry.millis_after_start.into());
+                (u64::from_ne_bytes(entry.hash), &entry.value, added_at)
+            })
+        })
+    }
+
     /// The number of hashes, including the expired ones that still take memory.
     pub(crate) fn len(&self) -> usize {
         self.slices.iter().map(|slice| slice.entries.len()).sum()

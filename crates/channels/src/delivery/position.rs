@@ -38,7 +38,7 @@ impl Position {
     pub(crate) fn just_before(self) -> Self {
         let place = match self.place {
             // Keeping `mark`, the entry's random identifier, for the previous entry is correct: only the log of a
-            // single node has messages with the index 0, and all its entries have the same mark.
+            // single node has messages with the index 0, and its marks are valid for all earlier entries.
             LogPlace { offset, index: 0 } => LogPlace::end_of(offset.saturating_sub(1)),
             LogPlace { offset, index } => LogPlace { offset, index: index - 1 },
         };

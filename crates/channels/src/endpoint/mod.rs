@@ -422,7 +422,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     }
 
     /// Stores [revocations](ApiOptions::with_revocations) and [online users](Self::with_online) in the file at `path`,
-    /// so that they survive a restart or a crash.
+    /// so that they survive a restart or a crash. [Histories](Self::with_history) survive a graceful shutdown.
     ///
     /// ```
     /// use wingbeat_channels::{Config, Endpoint};
@@ -435,6 +435,9 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// The server creates the file and its directory when it first has something to store. During a deploy, the old and
     /// new servers can use the file at the same time. An endpoint with an [adapter](Self::with_adapter) relies on its
     /// broker instead, and only copies the file's revocations there when it starts.
+    ///
+    /// At the end of a drain or shutdown, the server writes its histories to the file, including their payloads. The next
+    /// server loads them if it starts within ten minutes.
     ///
     /// The endpoint fails to start if the file is damaged. See `docs/guide/state-file.md` for how to recover.
     #[cfg(feature = "state-file")]

@@ -154,6 +154,9 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         if let Some(path) = &self.state_file {
             self.shared.handle.open_state_file(path).map_err(Error::StateFile)?;
         }
+        if self.shared.handle.state_file().is_some() {
+            self.server.set_last_task(self.shared.handle.leave_state_file());
+        }
 
         if let Some(rooms) = &self.extension
             && !pubsub.set_extension(rooms)

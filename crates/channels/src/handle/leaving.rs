@@ -1,8 +1,9 @@
-//! The last step of every drain and shutdown of a node with an adapter.
+//! The last step of every drain and shutdown of a node with an adapter or a state file.
 
 use std::sync::Arc;
 
 use super::EndpointHandle;
+use crate::state_file::FinalCheckpoint;
 
 impl EndpointHandle {
     /// Returns the task that tells the other nodes that this node and its presences are gone, and flushes the adapter.
@@ -23,6 +24,17 @@ impl EndpointHandle {
             if let Some(log) = log {
                 log.finish().await;
             }
+        }
+    }
+
+    /// Returns the task that saves the histories and the idempotency keys in the state file. The server runs it after
+    /// the workers have ended, so the checkpoint has all that they have confirmed.
+    pub(crate) fn leave_state_file(&self) -> impl Future<Output = ()> + Send + use<> {
+        let endpoint = Arc::downgrade(&self.services);
+        async move {
+            let Some(endpoint) = endpoint.upgrade() else { return };
+            let Some(state_file) = endpoint.state_file.get() else { return };
+            state_file.finish(FinalCheckpoint::take(&endpoint.pubsub, &endpoint.recent_calls)).await;
         }
     }
 }

@@ -12,12 +12,14 @@ use std::sync::{Arc, OnceLock};
 
 use listing::SocketListers;
 pub use listing::{ChannelStatus, ListedChannel, ListedSocket};
+use parking_lot::Mutex;
 use readiness::ReadyChecks;
 use tasks::EarlyTasks;
 use wingbeat_phoenix::{IntoPayload, Topic};
 use wingbeat_transport::hooks::ServerMemory;
 use wingbeat_transport::workers::Workers;
 
+use crate::api::RecentCalls;
 use crate::delivery::{Broadcast, SubscriberId, Subscription};
 use crate::history::now;
 use crate::limits::RateLimits;
@@ -82,6 +84,7 @@ struct EndpointServices {
     presence: Arc<PresenceService>,
     online: OnceLock<Arc<OnlineService>>,
     state_file: OnceLock<Arc<StateFile>>,
+    recent_calls: Mutex<RecentCalls>,
     tokens: Tokens,
     listing: SocketListers,
     tasks: EarlyTasks,
@@ -97,6 +100,7 @@ impl EndpointHandle {
             presence,
             online: OnceLock::new(),
             state_file: OnceLock::new(),
+            recent_calls: Mutex::default(),
             tokens,
             listing: SocketListers::default(),
             tasks: EarlyTasks::default(),
@@ -180,15 +184,15 @@ impl EndpointHandle {
         self.services.online.get()
     }
 
-    /// Loads the state file, unless the endpoint has nothing to store. Call this after the histories are set.
+    /// Loads the state file. Call this after the histories are set.
     #[cfg(feature = "state-file")]
     pub(crate) fn open_state_file(&self, path: &std::path::Path) -> Result<(), String> {
         let pubsub = self.pubsub();
         let is_reporting = self.online().is_some();
         if pubsub.cluster().is_some() {
             StateFile::bring_along(path, pubsub)?;
-        } else if pubsub.access().has_revocations() || is_reporting {
-            let state_file = StateFile::open(path, pubsub, is_reporting)?;
+        } else {
+            let state_file = StateFile::open(path, pubsub, self.recent_calls(), is_reporting)?;
             self.services.state_file.get_or_init(|| Arc::new(state_file));
         }
         Ok(())
@@ -196,6 +200,11 @@ impl EndpointHandle {
 
     pub(crate) fn state_file(&self) -> Option<&Arc<StateFile>> {
         self.services.state_file.get()
+    }
+
+    /// The idempotency keys that the HTTP API has got.
+    pub(crate) fn recent_calls(&self) -> &Mutex<RecentCalls> {
+        &self.services.recent_calls
     }
 
     pub(crate) fn presence_service(&self) -> &Arc<PresenceService> {

@@ -23,8 +23,9 @@ pub(super) fn to_mark(random: u64) -> u32 {
 /// The marks (the random identifiers) of the log's newest entries, against which the positions of clients are checked.
 #[derive(Debug)]
 pub(crate) enum Marks {
-    /// The log of a single node. It ends with the process, so all entries have the same mark.
-    Same { mark: u32, last: u64 },
+    /// The log of a single node. All positions of one process have the same mark. `earlier` has the marks of the
+    /// processes whose log this one continues, each up to its last offset.
+    Same { mark: u32, last: u64, earlier: MarkRuns },
     /// A log in a broker. Each entry has its own mark, because the broker may lose the newest entries and add others.
     Each { marks: VecDeque<u32>, runs: MarkRuns, last: u64 },
 }
@@ -60,7 +61,7 @@ impl Marks {
     /// The mark (the random identifier) of the log entry at `offset`, if it is known.
     pub(crate) fn get(&self, offset: u64) -> Option<u32> {
         match self {
-            Self::Same { mark, last } => (offset <= *last).then_some(*mark),
+            Self::Same { mark, last, .. } => (offset <= *last).then_some(*mark),
             Self::Each { marks, last, .. } => {
                 let back = usize::try_from(last.checked_sub(offset)?).ok()?;
                 marks.get(marks.len().checked_sub(back + 1)?).copied()
@@ -72,6 +73,7 @@ impl Marks {
     pub(crate) fn check(&self, Position { mark, place: LogPlace { offset, .. } }: Position) -> PositionCheck {
         match (self, self.get(offset)) {
             (_, Some(known)) if known == mark => PositionCheck::Known,
+            (Self::Same { earlier, .. }, _) if earlier.contains(offset, mark) => PositionCheck::Known,
             (Self::Each { last, .. }, None) if offset > *last => PositionCheck::Later,
             (Self::Each { runs, .. }, None) if runs.contains(offset, mark) => PositionCheck::Known,
             // The position comes from a node that had not read this entry, and so did not know its mark (its
@@ -129,7 +131,7 @@ mod tests {
         assert_eq!([40, 41, 42, 43, 44].map(|offset| marks.get(offset)), [None, Some(7), Some(8), Some(9), None]);
         (0..MAX_MARKS as u32).for_each(|mark| marks.push(100 + mark));
         assert_eq!((marks.get(43), marks.get(44)), (None, Some(100)));
-        let mut same = Marks::Same { mark: 5, last: 0 };
+        let mut same = Marks::Same { mark: 5, last: 0, earlier: MarkRuns::default() };
         same.push(0);
         assert_eq!([0, 1, 2].map(|offset| same.get(offset)), [Some(5), Some(5), None]);
         let check = |marks: &Marks, mark, offset| marks.check(Position { mark, place: LogPlace { offset, index: 0 } });

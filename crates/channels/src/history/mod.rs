@@ -18,6 +18,8 @@
 //! Only a cluster needs the folder [`shared_log`], in which a [`LogNode`] appends, reads and trims the log. The log
 //! also carries [revocations](shared_log::copies). A history derives the state of a streamed [`answer`] from its messages.
 //!
+//! A node without an adapter writes the checkpoints of its histories into its state file when it stops.
+//!
 //! These parts make all decisions, including when to retry and when to give up. They do no IO, and get the time as an
 //! argument, so that a simulation can run them with thousands of random schedules. `worker/deliveries.rs` connects them
 //! to the workers, `cluster/driver` to the broker, and `multiplexer/recovery.rs` to clients.
@@ -47,7 +49,7 @@ pub(crate) use answer::AnswerReport;
 #[cfg(feature = "__fuzzing")]
 pub(crate) use answer::Piece;
 pub(crate) use clock::now;
-pub(crate) use feed::{Feed, FeedSource, KeptBroadcast};
+pub(crate) use feed::{Feed, FeedLoader, FeedSource, KeptBroadcast, SavedLog};
 pub(crate) use moment::Moment;
 pub use options::History;
 pub(crate) use owed_gaps::ListedMember;

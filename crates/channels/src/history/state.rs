@@ -101,7 +101,7 @@ impl Patterns {
 pub(crate) struct LogState {
     pub(super) marks: Marks,
     /// The messages of each history, by [`HistoryId`]. The history of revocations has none.
-    kept: Box<[Option<HistoryMemory>]>,
+    pub(super) kept: Box<[Option<HistoryMemory>]>,
     /// Set if the node keeps revocations in the shared log.
     pub(super) copies: Option<RevocationCopies>,
     /// The place in the log of the newest message, or of the newest entry if that entry has no messages.

@@ -93,8 +93,26 @@ impl HistorySummary {
     /// As [`includes`](Self::includes), but ignores `except`: some of the topics may belong to earlier histories of the
     /// same node.
     pub(crate) fn spans(&self, other: &Self) -> bool {
-        pattern_matches(&self.pattern, &other.pattern)
-            && self.without_events.iter().all(|event| other.without_events.contains(event))
+        pattern_matches(&self.pattern, &other.pattern) && self.has_events_of(other)
+    }
+
+    /// Whether `histories`, which are all those of one node, together keep every broadcast that this history keeps.
+    pub(super) fn is_covered_by(&self, histories: &[Self]) -> bool {
+        let mut sharing = histories.iter().filter(|other| other.shares_topics_with(self));
+        histories.iter().any(|other| other.spans(self)) && sharing.all(|other| other.has_events_of(self))
+    }
+
+    /// Whether a topic can belong to both histories.
+    pub(super) fn shares_topics_with(&self, other: &Self) -> bool {
+        self.overlaps(&other.pattern) && !self.leaves_out(other) && !other.leaves_out(self)
+    }
+
+    fn leaves_out(&self, other: &Self) -> bool {
+        self.except.iter().any(|earlier| pattern_matches(earlier, &other.pattern))
+    }
+
+    fn has_events_of(&self, other: &Self) -> bool {
+        self.without_events.iter().all(|event| other.without_events.contains(event))
     }
 
     pub(super) fn overlaps(&self, pattern: &str) -> bool {

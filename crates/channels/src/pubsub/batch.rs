@@ -88,6 +88,10 @@ impl PubSub {
         for message in messages {
             self.fan_out_part(message);
         }
+        // The server has ended since `check_queues`, so its state file may lack the batch.
+        if histories.is_some_and(|histories| histories.feed().is_sealed()) {
+            return Err(SendError::Closed.into());
+        }
         Ok(None)
     }
 

@@ -58,7 +58,7 @@ impl Histories {
         let source = match cluster {
             Some(_) => FeedSource::Shared(LogShare::new(log_bytes, unkept.log_limits())),
             // The mark, which identifies the log in each position, is random. Positions from before a restart are
-            // therefore invalid.
+            // therefore invalid, unless the state file has their checkpoint.
             None => FeedSource::Own { mark: u32::from_be_bytes(random_bytes()) },
         };
         let mut feed = Feed::new(Patterns::new(histories), source, local.context.clone(), now().instant);
@@ -123,6 +123,9 @@ impl Histories {
             return Err(SendError::Busy);
         }
         self.feed.append(message, except, now(), |broadcast| self.local.subscribers.enqueue(broadcast));
+        if self.feed.is_sealed() {
+            return Err(SendError::Closed);
+        }
         self.local.wake_for_history(&self.feed)
     }
 

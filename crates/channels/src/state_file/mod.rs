@@ -7,9 +7,13 @@
 //! Callers only add their changes to a list. The keeper writes all that has gathered there in one transaction, so no
 //! worker waits for the disk, and concurrent calls share a flush. Several servers can use one file. Each keeper polls
 //! it for the revocations and the users of the others, and takes over the users of a server that has ended.
+//!
+//! The last server that stops also leaves a [`FinalCheckpoint`] of its histories. It is true only until a server runs
+//! again, so the next server deletes it before it uses it, and a running server deletes any that it finds.
 
 #![cfg_attr(not(feature = "state-file"), allow(dead_code, reason = "only the feature creates a `StateFile`"))]
 
+mod checkpoint;
 #[cfg(feature = "state-file")]
 mod database;
 #[cfg(feature = "state-file")]
@@ -24,6 +28,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::oneshot;
 
+pub(crate) use self::checkpoint::FinalCheckpoint;
 use crate::access::{Revocation, RevocationKey};
 use crate::presence::PresenceKey;
 
@@ -50,8 +55,11 @@ struct Unwritten {
     users: HashMap<PresenceKey, Option<StoredUser>>,
     /// Each gets the result of the next write.
     waiters: Vec<oneshot::Sender<Result<(), NotStored>>>,
-    /// Whether this server has stopped reporting, so that another one must take over its users.
+    /// Whether a waiter must not wait for the pause between two writes of users.
+    is_urgent: bool,
+    /// Whether this server has stopped serving, so that another one must take over its users.
     has_left: bool,
+    checkpoint: Option<FinalCheckpoint>,
     is_closed: bool,
 }
 
@@ -78,6 +86,8 @@ pub(crate) struct OtherUsers {
 pub(crate) enum NotStored {
     /// The server may not write there, so a retry is unlikely to help.
     NotWritable,
+    /// The file system has no working locks, so a retry does not help.
+    NoLocks,
     /// The disk is full, has failed, or is too slow.
     Failed,
 }
@@ -97,18 +107,35 @@ impl StateFile {
     }
 
     /// Waits for up to `patience` until the disk has all earlier changes. They are written even if nobody waits.
+    /// The keeper pauses between two writes of users, so this can take a second.
     pub(crate) async fn flush(&self, patience: Duration) -> Result<(), NotStored> {
+        wait_for(self.request_write(|_| {}), patience).await
+    }
+
+    /// As [`flush`](Self::flush), but without the pause.
+    pub(crate) async fn flush_now(&self, patience: Duration) -> Result<(), NotStored> {
+        wait_for(self.request_write(|unwritten| unwritten.is_urgent = true), patience).await
+    }
+
+    /// The last step of a server: [leaves](Self::leave), and waits until the keeper has tried to save `checkpoint`.
+    pub(crate) async fn finish(&self, checkpoint: Option<FinalCheckpoint>) {
+        let written = self.request_write(|unwritten| {
+            unwritten.has_left = true;
+            unwritten.checkpoint = checkpoint;
+        });
+        // The keeper logs errors.
+        let _ = written.await;
+    }
+
+    fn request_write(&self, change: impl FnOnce(&mut Unwritten)) -> oneshot::Receiver<Result<(), NotStored>> {
         let (waiter, result) = oneshot::channel();
-        {
-            let mut unwritten = self.0.unwritten.lock();
-            unwritten.waiters.retain(|waiter| !waiter.is_closed());
-            unwritten.waiters.push(waiter);
-        }
+        let mut unwritten = self.0.unwritten.lock();
+        change(&mut unwritten);
+        unwritten.waiters.retain(|waiter| !waiter.is_closed());
+        unwritten.waiters.push(waiter);
+        drop(unwritten);
         self.0.has_work.notify_one();
-        match tokio::time::timeout(patience, result).await {
-            Ok(Ok(result)) => result,
-            _ => Err(NotStored::Failed),
-        }
+        result
     }
 
     pub(crate) fn take_other_users(&self) -> OtherUsers {
@@ -118,6 +145,20 @@ impl StateFile {
     /// Hands this server's users over to the next server, after the next write.
     pub(crate) fn leave(&self) {
         self.0.unwritten.lock().has_left = true;
+    }
+}
+
+async fn wait_for(result: oneshot::Receiver<Result<(), NotStored>>, patience: Duration) -> Result<(), NotStored> {
+    match tokio::time::timeout(patience, result).await {
+        Ok(Ok(result)) => result,
+        _ => Err(NotStored::Failed),
+    }
+}
+
+impl Unwritten {
+    /// Whether there is more than the changes of users.
+    fn must_not_wait(&self) -> bool {
+        self.is_urgent || self.has_left || self.is_closed || !self.revocations.is_empty()
     }
 }
 

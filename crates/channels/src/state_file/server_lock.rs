@@ -1,4 +1,5 @@
-//! Shows the other servers that this one is running. The system releases a lock however its process ends.
+//! Shows the other servers that this one is running. The system releases a lock however its process ends, but
+//! after a crash the lock's file stays, as a trace that a server has run.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -18,6 +19,27 @@ impl ServerLock {
         let file = File::create(&path)?;
         file.lock()?;
         Ok(Self { path, _file: file })
+    }
+
+    /// Leaves the trace of a crash for a server that holds no lock.
+    pub(super) fn leave_trace(state_file: &Path, server: i64) -> io::Result<()> {
+        File::create(lock_path(state_file, server)).map(drop)
+    }
+
+    /// The servers that hold a lock, or have left a trace.
+    pub(super) fn servers(state_file: &Path) -> io::Result<Vec<i64>> {
+        let mut servers = Vec::new();
+        for entry in fs::read_dir(state_file.parent().unwrap_or(state_file))? {
+            let path = entry?.path();
+            if let Some(name) = path.to_string_lossy().strip_suffix(".lock")
+                && let Some((_, digits)) = name.rsplit_once('-')
+                && let Ok(server) = u64::from_str_radix(digits, 16)
+                && path == lock_path(state_file, server.cast_signed())
+            {
+                servers.push(server.cast_signed());
+            }
+        }
+        Ok(servers)
     }
 
     /// Whether the file is still there.

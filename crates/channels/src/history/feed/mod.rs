@@ -6,12 +6,14 @@
 //!
 //! The other files add methods to the feed. `reading` adds the entries of the shared log, `strays` records the
 //! broadcasts that it lacks, `sizing` keeps the log within its size, and `evictions` reports full histories.
+//! `saving` carries the log of a single node across a restart.
 //!
 //! A *position* names a message in the log. Its *mark* is the random identifier of the message's entry. The log's
 //! *share* is the number of bytes that it may take in the broker.
 
 mod evictions;
 mod reading;
+mod saving;
 mod sizing;
 mod strays;
 
@@ -27,6 +29,7 @@ use wingbeat_phoenix::{Payload, Topic};
 use self::evictions::EvictionWarnings;
 pub(super) use self::reading::EntryTiming;
 pub(crate) use self::reading::Unreadable;
+pub(crate) use self::saving::{FeedLoader, SavedLog};
 use super::answer::AnswerReport;
 use super::authors::Authors;
 use super::marks::Marks;
@@ -36,6 +39,7 @@ use super::replayed::ReplayCache;
 use super::shared_log::checkpoints::LogShare;
 use super::shared_log::copies::RevocationCopies;
 use super::shared_log::entry::LogMessage;
+use super::shared_log::runs::MarkRuns;
 use super::shared_log::strays::StrayReports;
 use super::shared_log::unkept::UnkeptFilter;
 use super::state::{HistoryId, LogState, Patterns};
@@ -62,6 +66,8 @@ pub(crate) struct Feed {
     strays: Mutex<StrayReports>,
     /// Set once the node has warned that the shared log is too small for the histories.
     has_shortened: AtomicBool,
+    /// Set under the lock of `state` when the log of a single node has [ended](Self::seal).
+    is_sealed: AtomicBool,
     eviction_warnings: EvictionWarnings,
     /// The largest entry that the log's share allows. It is a copy, so that senders need not lock `state`.
     max_entry_bytes: AtomicUsize,
@@ -77,10 +83,12 @@ pub(crate) enum FeedSource {
 }
 
 impl FeedSource {
-    /// An empty state. In a shared log, the next entry is the one after the offset `after`.
+    /// An empty state. The next entry is the one after the offset `after`.
     fn new_state(self, patterns: &Patterns, after: u64, context: &Arc<BroadcastContext>, epoch: Instant) -> LogState {
         let (marks, share) = match self {
-            Self::Own { mark } => (Marks::Same { mark, last: 0 }, LogShare::without_minimum()),
+            Self::Own { mark } => {
+                (Marks::Same { mark, last: after, earlier: MarkRuns::default() }, LogShare::without_minimum())
+            }
             Self::Shared(share) => (Marks::shared(after), share),
         };
         LogState::new(patterns, marks, share, context.clone(), epoch)
@@ -115,6 +123,7 @@ impl Feed {
             unkept: None,
             strays: Mutex::default(),
             has_shortened: false.into(),
+            is_sealed: false.into(),
             max_entry_bytes: usize::MAX.into(),
         }
     }
@@ -197,6 +206,7 @@ impl Feed {
     }
 
     /// Adds a message to the log of a single node. `publish` is called with each message, in the order of the log.
+    /// Does nothing if the log [is sealed](Self::is_sealed).
     pub(crate) fn append(
         &self,
         KeptBroadcast { history, topic, event, payload }: KeptBroadcast<'_>,
@@ -205,6 +215,9 @@ impl Feed {
         publish: impl FnOnce(&Broadcast),
     ) {
         let mut state = self.state();
+        if self.is_sealed() {
+            return;
+        }
         // The argument is ignored, because all entries in the log of a single node have the same mark.
         let position = state.begin_entry(0);
         let stamp = Stamp { position, author: except.map(SubscriberId::author), sent_at: now.wall };

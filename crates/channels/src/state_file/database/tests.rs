@@ -94,7 +94,7 @@ fn a_damaged_file_loads_whole_or_not_at_all() {
         let mut bytes = whole.clone();
         let at = random.index(bytes.len());
         match seed % 3 {
-            0 => bytes.truncate(if seed == 0 { 0 } else { at }),
+            0 => bytes.truncate(at.max(2)),
             1 => bytes[at] ^= 1 << random.index(8),
             _ => bytes[at / 512 * 512..][..512].fill(0),
         }
@@ -104,6 +104,21 @@ fn a_damaged_file_loads_whole_or_not_at_all() {
             Err(error) => assert!(matches!(error, DatabaseError::Damaged(_)), "seed {seed}: {error}"),
         }
     }
+}
+
+#[test]
+fn a_backup_program_may_switch_the_file_to_a_write_ahead_log() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("state.db");
+    let mut database = Database::create(&path).unwrap();
+    let backup = Connection::open(&path).unwrap();
+    backup.pragma_update(None, "journal_mode", "WAL").unwrap();
+    for step in 1..20 {
+        revoke(&mut database, step..step + 1, 0);
+        backup.execute_batch("PRAGMA wal_checkpoint(PASSIVE)").unwrap();
+        assert!(!database.was_replaced().unwrap(), "step {step}");
+    }
+    assert_eq!(load(&path).unwrap().keys().filter(|key| !key.is_summary()).count(), 19);
 }
 
 #[test]

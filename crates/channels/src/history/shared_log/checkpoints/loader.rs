@@ -19,7 +19,7 @@ use crate::history::summary::HistorySummary;
 
 /// Collects the old messages of one history from the parts of a checkpoint; see the [module](self).
 #[derive(Debug)]
-pub(super) struct CheckpointLoader {
+pub(in crate::history) struct CheckpointLoader {
     /// The node has read the messages after this place from the log itself.
     start: LogPlace,
     /// The messages up to `start` that were loaded so far. `None` for revocations: a [`RevocationLoader`] reads them,
@@ -35,16 +35,16 @@ pub(super) struct CheckpointLoader {
 
 /// The checkpoint is malformed.
 #[derive(Debug)]
-pub(super) struct MalformedCheckpoint;
+pub(crate) struct MalformedCheckpoint;
 
 impl CheckpointLoader {
-    pub(super) fn new(kept: Option<&HistoryMemory>, start: LogPlace) -> Self {
+    pub(in crate::history) fn new(kept: Option<&HistoryMemory>, start: LogPlace) -> Self {
         let older = kept.map(HistoryMemory::for_older_messages);
         Self { start, older, runs: Vec::new(), input: BytesMut::new(), topic: String::new(), has_ended: false }
     }
 
     /// Reads the next part. The checkpoint may be of a history that has more topics or events than `history`.
-    pub(super) fn handle_part(
+    pub(in crate::history) fn handle_part(
         &mut self,
         part: &[u8],
         history: &HistorySummary,
@@ -58,7 +58,7 @@ impl CheckpointLoader {
     }
 
     /// Adds the content of the checkpoint to `kept` and `runs`. Call this after the last part.
-    pub(super) fn finish(
+    pub(in crate::history) fn finish(
         self,
         kept: Option<&mut HistoryMemory>,
         runs: &mut MarkRuns,

@@ -34,13 +34,13 @@ mod attempts;
 mod compaction;
 mod extent;
 mod format;
-mod loader;
+pub(in crate::history) mod loader;
 mod loading;
 mod needs;
 mod phase;
 mod share;
 mod wait;
-mod writer;
+pub(in crate::history) mod writer;
 
 use std::time::{Duration, Instant};
 

@@ -39,7 +39,7 @@ fn max_runs(max_bytes: u64) -> usize {
 
 /// Encodes the checkpoint of one history, a part at a time; see the [module](self).
 #[derive(Debug, Default)]
-pub(super) struct CheckpointWriter {
+pub(in crate::history) struct CheckpointWriter {
     id: u64,
     /// The checkpoint has the messages up to this place in the log.
     upto: LogPlace,
@@ -57,13 +57,13 @@ pub(super) struct CheckpointWriter {
 
 impl CheckpointWriter {
     /// Begins the checkpoint `id`, with the messages up to `upto`. `max_bytes` is the memory limit of the history.
-    pub(super) fn new(id: u64, upto: LogPlace, max_bytes: u64) -> Self {
+    pub(in crate::history) fn new(id: u64, upto: LogPlace, max_bytes: u64) -> Self {
         let next = Some((0, LogPlace::default()));
         Self { id, upto, max_runs: max_runs(max_bytes), next, ..Self::default() }
     }
 
     /// The next part, with up to `max_bytes` of the checkpoint. `None` after the last one.
-    pub(super) fn take_part(
+    pub(in crate::history) fn take_part(
         &mut self,
         memory: &HistoryMemory,
         runs: &MarkRuns,
