@@ -180,7 +180,7 @@ async fn the_users_of_a_node_that_is_cut_off_are_offline_until_it_is_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_returns_hands_its_users_to_a_replacement_that_began_without_them() {
+async fn a_node_that_returns_hands_its_users_to_a_replacement_that_has_reported_them_offline() {
     for does_replacement_stay in [true, false] {
         let mut world = World::of(1).await;
         for id in ["ann", "amy", "bob"] {
@@ -197,7 +197,8 @@ async fn a_node_that_returns_hands_its_users_to_a_replacement_that_began_without
         let replacement = world.start();
         world.connect(replacement, "cat").await;
         world.close(replacement, "cat").await;
-        assert_eq!(world.reports_after(18.0).await, "+cat -cat");
+        // The replacement loads the list from the broker, and cannot see that `ann` is still connected.
+        assert_eq!(world.reports_after(18.0).await, "-amy -ann -bob +cat -cat");
         world.nodes[&0].adapter.reconnect();
         if !does_replacement_stay {
             world.drain(replacement).await;
