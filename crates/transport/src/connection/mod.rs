@@ -23,6 +23,7 @@ pub(crate) mod sending;
 pub(crate) mod slow_reader;
 pub(crate) mod timers;
 pub(crate) mod turn_state;
+mod updates;
 pub(crate) mod writing;
 
 use std::net::SocketAddr;

@@ -31,6 +31,21 @@ impl Context<'_> {
         })
     }
 
+    /// Returns whether the peer has caught up enough for a snapshot, which replaces the updates that
+    /// `Turn::admit_update` has refused. If not, [`handle_drained`](crate::Handler::handle_drained) is called later.
+    pub fn admit_snapshot(&mut self) -> bool {
+        self.settle();
+        self.connection().admit_snapshot()
+    }
+
+    /// As [`ConnectionHandle::reply_with_prefix`], but queues the message at once.
+    ///
+    /// # Errors
+    /// As [`send`](Self::send).
+    pub fn send_with_prefix(&mut self, prefix: &[u8], rest: &EncodedMessage) -> Result<(), SendError> {
+        self.prepare().send_with_prefix(prefix, rest)
+    }
+
     /// The bytes in the connection's output, and those that wait for the next poll of a long-poll client.
     #[must_use]
     pub fn waiting_bytes(&self) -> usize {

@@ -128,6 +128,14 @@ impl Turn {
         self.state.pools.deflated_messages()
     }
 
+    /// Returns whether to send the connection an update of `bytes`: a message that a later snapshot of about
+    /// `snapshot_bytes` can replace. Returns `false` if the peer is too far behind. The handler then gets
+    /// [`handle_drained`](Handler::handle_drained) when the peer has caught up.
+    #[inline]
+    pub fn admit_update(&mut self, id: ConnectionId, bytes: usize, snapshot_bytes: usize) -> bool {
+        self.find(id).is_none_or(|mut connection| connection.admit_update(bytes, snapshot_bytes))
+    }
+
     /// As [`send_many`](Self::send_many), but `shedding` decides what happens if a peer does not read. `shedding` is
     /// called at most once, and only if there is such a peer or the frame has 16 KiB or more.
     ///

@@ -22,6 +22,8 @@ pub(super) struct Backlog {
     pub(super) burst_limits: Option<OutputLimits>,
     /// The bytes of answers that were queued for a slow peer, less the bytes that the socket has accepted since.
     pub(super) unread_answer_bytes: usize,
+    /// At least the size of the queued updates (see `connection/updates.rs`). Writes do not reduce it.
+    pub(super) update_bytes: usize,
     /// The worker's output budget was short at the connection's last output or input.
     pub(super) is_budget_short: bool,
     /// The last tick in which the socket accepted some output. If it has accepted none yet, the tick in which it first

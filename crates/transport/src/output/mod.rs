@@ -148,6 +148,19 @@ impl Output {
         }
     }
 
+    /// An upper bound on the size of the queued updates; see `connection/updates.rs`.
+    pub(crate) fn update_bytes(&self) -> usize {
+        self.backlog.as_ref().map_or(0, |backlog| backlog.update_bytes.min(self.undroppable_bytes()))
+    }
+
+    /// Records that an update of `bytes` is about to be queued.
+    pub(crate) fn count_update(&mut self, bytes: usize) {
+        let queued_bytes = self.update_bytes();
+        if let Some(backlog) = &mut self.backlog {
+            backlog.update_bytes = queued_bytes + bytes;
+        }
+    }
+
     /// Whether the server should stop reading from the peer: it sends requests faster than it reads the answers, or the
     /// worker has little memory for answers.
     pub(crate) fn holds_back_requests(&self) -> bool {
