@@ -47,6 +47,18 @@ test("a late list has the diffs that came before the state", () => {
   assert.deepEqual([names(beforeState), names(new Presence(channel))], ["ann,bob", "ann,bob"]);
 });
 
+test("a second state within one join replaces the list, including for a late list", () => {
+  const channel = joined(connected());
+  const early = new Presence(channel);
+  sayState("ann", "bob");
+  sayDiff(["cleo"]);
+  sayState("bob", "dan");
+  // The diffs that follow a new state may repeat what it has.
+  sayDiff(["dan"], ["ann"]);
+  sayDiff(["eve"]);
+  assert.deepEqual([names(early), names(new Presence(channel))], ["bob,dan,eve", "bob,dan,eve"]);
+});
+
 test("a late list has nothing from an earlier join", () => {
   const channel = joined(connected());
   sayState("ann");

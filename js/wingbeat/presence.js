@@ -1,5 +1,5 @@
-// The presences of a topic: `presence_state` comes once per join with all of them, then `presence_diff` with each
-// change.
+// The presences of a topic: `presence_state` comes after the join with all of them, then `presence_diff` with each
+// change. A slow client can get another `presence_state` in place of many diffs.
 
 import { callSafely } from "./callbacks.js";
 

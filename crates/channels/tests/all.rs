@@ -54,6 +54,7 @@ mod routing;
 mod scopes;
 mod shortcut;
 mod slow_clients;
+mod slow_presence;
 mod start_and_end;
 mod state;
 mod subscriptions;

@@ -57,6 +57,8 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
     type Socket = RealtimeSocket<A>;
     type In = RawEvent;
 
+    const REPLACES_PRESENCE_DIFFS: bool = false;
+
     async fn join(topic: &Topic, payload: Payload, cx: &mut Cx<A>) -> Result<Joined<Self>, Refusal> {
         let join = RealtimeJoin::read(payload.parse()?);
         let name = name_of(topic);

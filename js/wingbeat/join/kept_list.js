@@ -1,5 +1,5 @@
-// A topic's presence list, from which a `Presence` starts if it is created after the join. The server sends the whole
-// list only once per join.
+// A topic's presence list, from which a `Presence` starts if it is created after the join. The server normally sends the
+// whole list only once per join.
 
 import { copyOf } from "../json.js";
 import { applyDiff, MAX_EARLY, table } from "../presence.js";

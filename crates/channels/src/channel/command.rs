@@ -11,7 +11,9 @@ use super::forwarder::PushForwarder;
 use super::question::Question;
 use super::task::TaskReport;
 use crate::access::renewal::Renewed;
+use crate::delivery::ListSize;
 use crate::info::Info;
+use crate::presence::Presences;
 use crate::refusal::Refusal;
 
 /// A command to the handler of a connection, for one of its channels.
@@ -38,6 +40,10 @@ pub(crate) enum ChannelCommand {
     ForgetQuestions,
     /// Gives the channel with this number a forwarder for its waiting pushes.
     AddForwarder(u32, Weak<dyn PushForwarder>),
+    /// Reports that the channel with this number has pushed a presence list, which a newer one may replace.
+    NoteList(u32, ListSize),
+    /// Brings the new presence list for the channel with this number, whose client has skipped diffs.
+    ReplaceList(u32, Presences),
 }
 
 /// The result of checking a socket's new credentials, and the ref of the `reauth` message that carried them.

@@ -161,6 +161,10 @@ pub trait Channel: Sized + Send + 'static {
     /// its result to [`reauth`](Self::reauth).
     const ASKS_TO_RENEW: bool = false;
 
+    /// Whether a slow client may get a new presence list in place of diffs. Supabase's protocol has one list per join.
+    #[doc(hidden)]
+    const REPLACES_PRESENCE_DIFFS: bool = true;
+
     /// The log level for joins, or `None` to disable this logging.
     ///
     /// Default: info. Joins to topics that start with `phoenix` are never logged.

@@ -8,9 +8,10 @@ use std::time::Duration;
 use wingbeat_phoenix::{IntoPayload, Outgoing, Topic};
 
 use super::after_reply::{AfterReply, JoinStep};
+use super::command::ChannelCommand;
 use super::task::is_dismissed;
 use super::{Channel, Context};
-use crate::delivery::{Broadcast, Lagged};
+use crate::delivery::{Broadcast, Lagged, ListSize};
 use crate::presence::{
     Listed, Meta, PRESENCE_COUNT, PRESENCE_DIFF, PRESENCE_STATE, PhxRef, PresenceCount, PresenceMode, Presences,
     PublishWhen, TrackError, Tracked,
@@ -197,6 +198,11 @@ impl<C: Channel> Context<C> {
     /// If many clients need their first list at the same time, this method waits up to 50 ms so that they can share
     /// one.
     ///
+    /// # Slow clients
+    /// Once a client has the list, the server skips its diffs while it is too far behind, and sends it a new list when
+    /// it has caught up. The client gets every diff if the channel [intercepts](Channel::INTERCEPT) `presence_diff`, or
+    /// if the topic has a [dispatcher](crate::PresenceOptions::with_dispatcher).
+    ///
     /// # Panics
     /// Panics if the client's serializer can't encode the message.
     pub async fn push_presences(&mut self) {
@@ -220,7 +226,7 @@ impl<C: Channel> Context<C> {
                     let presences = service.list(&self.topic).await;
                     self.push_list(&presences);
                 } else {
-                    let presences = service.first_list(&self.topic).await;
+                    let presences = service.paced_list(&self.topic).await;
                     self.push_list(&presences);
                 }
                 self.has_presences = true;
@@ -233,6 +239,10 @@ impl<C: Channel> Context<C> {
     fn push_list(&self, presences: &Presences) {
         let join_ref = self.join_ref.as_ref();
         let payload = presences.payload();
+        if self.may_replace_diffs() {
+            let size = ListSize::new(payload.borrow().len());
+            post::report(&self.client.connection, ChannelCommand::NoteList(self.instance, size));
+        }
         let push = Outgoing::Push { join_ref, topic: self.topic.as_str(), event: PRESENCE_STATE, payload };
         let Some((prefix, rest)) = presences.pushes().encode(self.client.serializer, self.client.serializer(), &push)
         else {
@@ -241,6 +251,14 @@ impl<C: Channel> Context<C> {
         if self.try_post(|connection| post::shared_push(connection, prefix, rest)).is_err() {
             self.end_after_loss();
         }
+    }
+
+    /// Whether a new list may replace the diffs of a slow client. It may not if the application decides what the diffs
+    /// show, because the list could reveal more.
+    fn may_replace_diffs(&self) -> bool {
+        C::REPLACES_PRESENCE_DIFFS
+            && !C::INTERCEPT.contains(&PRESENCE_DIFF)
+            && self.endpoint().presence_service().rules.of(&self.topic).options.dispatcher.is_none()
     }
 
     /// Pushes the list of presences, and then repeats the diffs that the client has received while `Presence::fetch`

@@ -17,6 +17,7 @@ use super::intercept::Intercepted;
 use super::member::{Member, SOCKET};
 use super::registry::{DeliveryPath, Registry};
 use super::topic_members::TopicMembers;
+use super::when_slow::PRESENCE_DIFF;
 use crate::access::{RemovalCause, SessionId};
 use crate::delivery::ConnectionQuestion;
 use crate::reason::Reason;
@@ -50,7 +51,7 @@ pub(crate) enum SocketCommand {
 pub(crate) fn send_to_members(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
     registry.visit(broadcast.topic(), |members| {
         if registry.is_direct_for_all(members, broadcast.event()) {
-            send_to_all(broadcast, members, turn);
+            send_to_all(broadcast, members, registry, turn);
         } else {
             let path = |member: &Member| registry.path(member.lane, broadcast.event());
             send_along(path, broadcast, members, registry, turn);
@@ -66,8 +67,8 @@ pub(crate) fn send_to_topic(broadcast: &Broadcast, registry: &Registry, turn: &m
 
 /// Sends `broadcast` directly to each of `members`.
 #[inline]
-pub(crate) fn send_to_all(broadcast: &Broadcast, members: &TopicMembers, turn: &mut Turn) {
-    send(broadcast, members, |_| true, turn);
+pub(crate) fn send_to_all(broadcast: &Broadcast, members: &TopicMembers, registry: &Registry, turn: &mut Turn) {
+    send_directly(broadcast, members, registry, |_| true, turn);
 }
 
 /// Sends `broadcast` to each of `members` in the way that `path` returns for the member. `path` may override a member's
@@ -79,7 +80,7 @@ pub(crate) fn send_along(
     registry: &Registry,
     turn: &mut Turn,
 ) {
-    send(broadcast, members, |member| path(member) == DeliveryPath::Direct, turn);
+    send_directly(broadcast, members, registry, |member| path(member) == DeliveryPath::Direct, turn);
     if members.any_special() {
         send_droppable(broadcast, members, registry, |member| path(member) == DeliveryPath::Droppable, turn);
         intercept(broadcast, members, |member| path(member) == DeliveryPath::ThroughChannel, turn);
@@ -140,6 +141,44 @@ pub(crate) fn stop_broadcasts(
         registry.mute(topic, connection);
         turn.info(connection, Box::new(SocketCommand::Kick(topic.clone(), time, cause)));
     }
+}
+
+/// As [`send`], but withholds a presence diff from slow members. A message with a position is never withheld, because a
+/// later position would hide the loss.
+#[inline]
+fn send_directly(
+    broadcast: &Broadcast,
+    members: &TopicMembers,
+    registry: &Registry,
+    is_direct: impl Fn(&Member) -> bool,
+    turn: &mut Turn,
+) {
+    if broadcast.event() == PRESENCE_DIFF && broadcast.stamp().is_none() {
+        send_diff(broadcast, members, registry, is_direct, turn);
+    } else {
+        send(broadcast, members, is_direct, turn);
+    }
+}
+
+/// Sends a presence diff to the members for which `is_direct` holds, except those whose list is stale.
+#[inline(never)]
+fn send_diff(
+    diff: &Broadcast,
+    members: &TopicMembers,
+    registry: &Registry,
+    is_direct: impl Fn(&Member) -> bool,
+    turn: &mut Turn,
+) {
+    let except = diff.except();
+    let mut withheld = Vec::new();
+    for member in members.iter() {
+        let may_skip = member.list.is_some() && Some(member.id) != except && is_direct(member);
+        if may_skip && !registry.stale_lists.admit(member, diff, turn) {
+            withheld.push(member.id);
+        }
+    }
+    withheld.sort_unstable();
+    send(diff, members, |member| is_direct(member) && withheld.binary_search(&member.id).is_err(), turn);
 }
 
 /// Sends `broadcast` directly to the members for which `is_direct` holds. Iterates over the members once for each

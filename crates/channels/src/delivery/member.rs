@@ -1,5 +1,6 @@
 //! The data that the registry stores for each member of a topic.
 
+use std::num::NonZeroU8;
 use std::ops::RangeInclusive;
 
 use wingbeat_transport::workers::ConnectionId;
@@ -30,6 +31,28 @@ pub(crate) struct Member {
     pub(crate) id: MemberId,
     pub(crate) serializer: SerializerId,
     pub(crate) lane: DeliveryLane,
+    /// The size of the last presence list that the client got. Only a member that has one may skip presence diffs.
+    pub(crate) list: Option<ListSize>,
+}
+
+impl Member {
+    pub(crate) fn new(id: MemberId, serializer: SerializerId, lane: DeliveryLane) -> Self {
+        Self { id, serializer, lane, list: None }
+    }
+}
+
+/// The size of a presence list, rounded up to a power of two so that it fits into the spare byte of a [`Member`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ListSize(NonZeroU8);
+
+impl ListSize {
+    pub(crate) fn new(bytes: usize) -> Self {
+        Self(NonZeroU8::MIN.saturating_add(bytes.max(1).ilog2() as u8))
+    }
+
+    pub(super) fn bytes(self) -> usize {
+        1 << self.0.get()
+    }
 }
 
 /// The number of the rules by which broadcasts reach a member: which events are intercepted, withheld, or dropped for a

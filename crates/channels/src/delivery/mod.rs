@@ -19,6 +19,7 @@ mod member;
 mod position;
 mod registry;
 mod shared_push;
+mod stale_lists;
 mod subscription;
 mod topic_members;
 mod user_connections;
@@ -32,12 +33,13 @@ pub use intercept::{Delivery, Intercepted, View};
 #[cfg(test)]
 pub(crate) use interests::Interests;
 pub(crate) use interests::{Interest, WorkerSet};
-pub(crate) use member::{DeliveryLane, Member, MemberId, SOCKET};
+pub(crate) use member::{DeliveryLane, ListSize, Member, MemberId, SOCKET};
 pub(crate) use position::{Author, LogPlace, Position};
 #[cfg(test)]
 pub(crate) use registry::tests::connection;
 pub(crate) use registry::{DeliveryPath, Registry};
 pub(crate) use shared_push::SharedPush;
+pub(crate) use stale_lists::StaleLists;
 pub(crate) use subscription::Subscribers;
 pub use subscription::{Lagged, Subscription};
 pub(crate) use topic_members::{MemberIndex, TopicMembers};

@@ -12,7 +12,8 @@ use wingbeat_phoenix::Topic;
 use wingbeat_transport::workers::ConnectionId;
 
 use super::interests::{Interest, KeptInterests};
-use super::member::{DeliveryLane, Member, MemberId};
+use super::member::{DeliveryLane, ListSize, Member, MemberId};
+use super::stale_lists::StaleLists;
 use super::topic_members::{MemberIndex, TopicMembers};
 use super::when_slow::SlowPolicy;
 use crate::access::SessionId;
@@ -85,6 +86,7 @@ pub(crate) struct Registry {
     rules: RefCell<Vec<LaneRules>>,
     /// The connections whose token has a session.
     sessions: RefCell<HashMap<ConnectionId, SessionId>>,
+    pub(crate) stale_lists: StaleLists,
 }
 
 impl Registry {
@@ -120,6 +122,9 @@ impl Registry {
         let mut topics = self.topics.borrow_mut();
         let members = topics.get_mut(topic)?;
         let member = members.get(index)?;
+        if member.list.is_some() {
+            self.stale_lists.forget(member.id);
+        }
         if let TopicMembers::Many(many) = members
             && many.len() > 1
         {
@@ -147,6 +152,13 @@ impl Registry {
             && members.get(index).is_some_and(|member| member.id == id)
         {
             members.mute(index);
+        }
+    }
+
+    /// Records that a member's client got a presence list of this size.
+    pub(crate) fn note_list(&self, topic: &Topic, index: MemberIndex, size: ListSize) {
+        if let Some(members) = self.topics.borrow_mut().get_mut(topic) {
+            members.note_list(index, size);
         }
     }
 
@@ -349,7 +361,7 @@ pub(crate) mod tests {
     fn member(connection: ConnectionId, instance: u32, serializers: [SerializerId; 2]) -> Member {
         let lane = if instance.is_multiple_of(3) { DeliveryLane(1) } else { DeliveryLane::FAST };
         let id = MemberId { connection, instance };
-        Member { id, serializer: serializers[instance as usize % 2], lane }
+        Member::new(id, serializers[instance as usize % 2], lane)
     }
 
     #[test]
@@ -362,7 +374,7 @@ pub(crate) mod tests {
         let (table, connection) = (Serializers::default(), connection());
         let serializer = table.intern(&(Arc::new(V2Json) as Arc<dyn Serializer>)).expect("there is space");
         for (instance, lane) in (1..).zip([lanes[3], DeliveryLane::FAST, lanes[1], deaf, lanes[3]]) {
-            let member = Member { id: MemberId { connection, instance }, serializer, lane };
+            let member = Member::new(MemberId { connection, instance }, serializer, lane);
             registry.subscribe(&topic, member, interests.add(&topic, 0));
         }
         let walked = |event| {
@@ -380,7 +392,7 @@ pub(crate) mod tests {
         let interests = Arc::<Interests>::default();
         let serializer = SerializerId::all().next().expect("one");
         let join = |connection, instance| {
-            let member = Member { id: MemberId { connection, instance }, serializer, lane: DeliveryLane::FAST };
+            let member = Member::new(MemberId { connection, instance }, serializer, DeliveryLane::FAST);
             registry.subscribe(&topic, member, interests.add(&topic, 0))
         };
         let is_muted = |index| registry.member(&topic, index).expect("a member").lane == DeliveryLane::MUTED;

@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 
 use wingbeat_transport::workers::ConnectionId;
 
-use super::member::{DeliveryLane, Member, MemberId};
+use super::member::{DeliveryLane, ListSize, Member, MemberId};
 use crate::serializers::{MAX_SERIALIZERS, SerializerSet};
 
 /// The number of a member within its topic, so that it can be removed without a search. It stores the index plus one,
@@ -111,6 +111,16 @@ impl TopicMembers {
             Self::One(member) if channels.contains(&member.id) => vec![MemberIndex::FIRST],
             Self::One(_) => Vec::new(),
             Self::Many(many) => many.by_id().range(channels).map(|(_, index)| *index).collect(),
+        }
+    }
+
+    pub(super) fn note_list(&mut self, index: MemberIndex, size: ListSize) {
+        match self {
+            Self::One(member) => member.list = Some(size),
+            Self::Many(many) => {
+                let Some(place) = many.place(index) else { return };
+                many.members[place].list = Some(size);
+            }
         }
     }
 

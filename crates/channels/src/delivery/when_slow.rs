@@ -27,9 +27,11 @@ const DEFAULT_MAX_MESSAGES: usize = 256;
 /// by default, so this leaves space for other topics and for replies.
 const DEFAULT_MAX_BYTES: usize = 256 << 10;
 
-/// The presence events, which are never dropped. A client that missed one would show users that have left, or a wrong
-/// count.
-const PRESENCE: [&str; 3] = ["presence_state", "presence_diff", "presence_count"];
+pub(super) const PRESENCE_DIFF: &str = "presence_diff";
+
+/// The presence events, which no policy drops. A client that missed one would show users that have left, or a wrong
+/// count. Diffs have a rule of their own, in `stale_lists.rs`.
+const PRESENCE: [&str; 3] = ["presence_state", PRESENCE_DIFF, "presence_count"];
 
 /// The prefix of events of the Phoenix protocol.
 const PROTOCOL: &str = "phx_";
@@ -48,7 +50,8 @@ const PROTOCOL: &str = "phx_";
 ///
 /// The server drops only whole broadcasts that it hasn't started writing, and the remaining messages arrive in order.
 /// It never drops replies, pushes to one client, `phx_*` events, Pong or Close frames, `presence_state`,
-/// `presence_diff` or `presence_count`.
+/// `presence_diff` or `presence_count`. Under any policy, a slow client can get
+/// [a new presence list](crate::Context::push_presences) in place of many diffs.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub enum WhenSlow {

@@ -128,7 +128,7 @@ mod tests {
     fn a_member_is_owed_one_gap_for_all_losses_so_far_and_none_after_it_has_left() {
         let connection = connection();
         let serializer = SerializerId::all().next().unwrap();
-        let member = |instance| Member { id: MemberId { connection, instance }, serializer, lane: DeliveryLane::FAST };
+        let member = |instance| Member::new(MemberId { connection, instance }, serializer, DeliveryLane::FAST);
         let topic = |instance: u32| Topic::from(format!("doc:{}", instance / 2).as_str());
         let share = |gaps: &mut OwedGaps, count, present: &[u32]| {
             let all = || present.iter().map(|&n| ListedMember { topic: topic(n), member: member(n) }).collect();

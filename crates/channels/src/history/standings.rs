@@ -120,7 +120,7 @@ mod tests {
     fn only_the_current_standing_of_a_member_counts_and_none_outlasts_it() {
         let connection = connection();
         let serializer = SerializerId::all().next().unwrap();
-        let member = |instance| Member { id: MemberId { connection, instance }, serializer, lane: DeliveryLane::FAST };
+        let member = |instance| Member::new(MemberId { connection, instance }, serializer, DeliveryLane::FAST);
         let place = |offset| LogPlace { offset, index: 0 };
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);

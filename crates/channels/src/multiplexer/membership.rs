@@ -51,7 +51,7 @@ impl OpenSocket<'_> {
         let id = MemberId { connection: self.client.connection.id(), instance };
         let deliveries = Deliveries::of(cx.turn());
         let lane = deliveries.lane(intercepts, deaf_to, self.client.mounted.routes.slow(self.socket.unscope(topic)));
-        let member = Member { id, serializer: self.serializer_for(history.as_deref()), lane };
+        let member = Member::new(id, self.serializer_for(history.as_deref()), lane);
         if self.gets_positions(&member) {
             self.history_count.update(|count| count + 1);
         }

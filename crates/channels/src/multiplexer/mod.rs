@@ -48,6 +48,7 @@ mod mailbox;
 mod membership;
 mod open_questions;
 mod open_socket;
+mod presence_lists;
 mod questions;
 mod queueing;
 mod receiving;
@@ -199,6 +200,7 @@ impl<S: Socket> Handler for Multiplexer<S> {
         self.with_open(|open| {
             open.report_dropped(cx);
             open.continue_recovery(cx);
+            open.request_list(cx);
         });
     }
 
@@ -290,6 +292,8 @@ impl OpenSocket<'_> {
             ChannelCommand::Ask(question) => self.ask(*question, cx),
             ChannelCommand::ForgetQuestions => self.forget_questions(),
             ChannelCommand::AddForwarder(instance, forwarder) => self.add_forwarder(instance, forwarder),
+            ChannelCommand::NoteList(instance, size) => self.note_list(instance, size, cx),
+            ChannelCommand::ReplaceList(instance, presences) => self.replace_list(instance, &presences, cx),
         }
     }
 

@@ -110,7 +110,7 @@ impl SocketState {
         let connection = cx.handle();
         let member_index = id.as_deref().map(|id| {
             let id_of_socket = MemberId { connection: connection.id(), instance: SOCKET };
-            let member = Member { id: id_of_socket, serializer, lane: DeliveryLane::FAST };
+            let member = Member::new(id_of_socket, serializer, DeliveryLane::FAST);
             let interest = mounted.endpoint.pubsub().add_interest(id, connection.id().worker());
             Deliveries::of(cx.turn()).add_member(&Topic::from(id), member, interest)
         });

@@ -306,8 +306,9 @@ impl PresenceService {
         if rule.adds_nothing() { presences } else { rule.fetch(FetchFor::List, topic, presences).await }
     }
 
-    /// As [`list`](Self::list), for a client that has no list yet. If many clients ask, they wait and share one list.
-    pub(crate) async fn first_list(self: &Arc<Self>, topic: &Topic) -> Presences {
+    /// As [`list`](Self::list), for a client whose diffs wait until it has the list. If many clients ask, they wait and
+    /// share one list.
+    pub(crate) async fn paced_list(self: &Arc<Self>, topic: &Topic) -> Presences {
         let planned = self.lock(self.shard_of(topic)).plan_list(topic, self.moment());
         match planned {
             Some(planned) => Box::pin(planned.wait(self.list(topic))).await,

@@ -21,7 +21,9 @@ use super::history_members::HistoryMembers;
 use super::post;
 use super::recipient::Joiners;
 use crate::access::{Scope, SessionId};
-use crate::delivery::{DeliveryLane, Interest, Member, MemberId, MemberIndex, Registry, SOCKET, SlowPolicy, fastlane};
+use crate::delivery::{
+    DeliveryLane, Interest, ListSize, Member, MemberId, MemberIndex, Registry, SOCKET, SlowPolicy, StaleLists, fastlane,
+};
 use crate::history::{Feed, Replay, WorkerProgress};
 
 /// How many members get their gap in one turn, after the log has lost messages.
@@ -161,6 +163,20 @@ impl Deliveries {
 
     pub(crate) fn member(&self, topic: &Topic, index: MemberIndex) -> Option<Member> {
         self.registry.member(topic, index)
+    }
+
+    /// Whether broadcasts of `event` reach `member`, which they don't after a kick.
+    pub(crate) fn hears(&self, member: &Member, event: &str) -> bool {
+        self.registry.hears(member.lane, event)
+    }
+
+    /// Records that a member's client got a presence list of this size.
+    pub(crate) fn note_list(&self, topic: &Topic, index: MemberIndex, size: ListSize) {
+        self.registry.note_list(topic, index, size);
+    }
+
+    pub(crate) fn stale_lists(&self) -> &StaleLists {
+        &self.registry.stale_lists
     }
 
     /// The number of channels in `topic`. The sockets whose id has the same name do not count.

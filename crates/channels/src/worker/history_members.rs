@@ -82,7 +82,7 @@ impl HistoryMembers<'_> {
         let registry = self.registry;
         let serializers = &self.feed.context().serializers;
         if excluded.is_none() && registry.is_direct_for_all(members, broadcast.event()) {
-            fastlane::send_to_all(broadcast, members, self.turn);
+            fastlane::send_to_all(broadcast, members, registry, self.turn);
             return Vec::new();
         }
 

@@ -185,6 +185,7 @@ impl HistoryClient {
             id: world.new_member(),
             serializer: SerializerId::all().next().expect("one"),
             lane: DeliveryLane::FAST,
+            list: None,
         };
         let frames = (0..world.random.index(2) * 4).map(|_| ServerFrame::Other).collect();
         let interest = world.random.chance(50).then(|| nodes[node].interests.add(&world.topics[self.topic], worker));
