@@ -38,7 +38,8 @@ impl Socket for UserSocket {
     }
 
     async fn connect(params: &Params, cx: &ConnectInfo<Poll>) -> Result<Self, Refusal> {
-        let token = cx.tokens().verify_dated(SALT, params.get("token"), VerifyOptions::DEFAULT)?;
+        let tokens = cx.tokens();
+        let token = tokens.verify_dated(SALT, params.get("token"), VerifyOptions::DEFAULT)?;
         cx.login(&token.validity, Self { user: token.data })
     }
 

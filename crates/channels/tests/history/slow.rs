@@ -45,14 +45,17 @@ fn broadcasts_that_are_not_logged_do_not_wait_for_a_replay() {
 fn a_second_join_gets_a_handover_only_if_the_first_is_owed_nothing() {
     let server = serve(History::new().with_max_messages(COUNT));
     say_much(&server, "chat:1");
-    for (last, next_event) in [(0, "phx_handover"), (COUNT, "phx_reply")] {
+    let interrupts_replay = |last| {
         let mut client = server.connect("2.0.0&phx_history=1");
         join(&mut client, &json!({ "last": last }));
         client.send(r#"["2","2","chat:1","phx_join",{}]"#);
         let (count, event, _) = read_said(&mut client);
-        assert!(count < COUNT, "the second join interrupts the replay");
-        assert_eq!(event, next_event);
-    }
+        assert_eq!(event, if count == last { "phx_handover" } else { "phx_reply" }, "after {count} of {last}");
+        count < last
+    };
+    assert!(!interrupts_replay(0));
+    // A client that reads fast can get the whole replay before the server reads its second join.
+    eventually("the second join interrupts the replay", || interrupts_replay(COUNT));
 }
 
 #[test]
