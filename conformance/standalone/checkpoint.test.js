@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -105,6 +106,32 @@ describe("the checkpoint in the state file", { concurrency: 2 }, () => {
     server.child.kill("SIGTERM");
     await server.untilPrints(/shutting down/);
     await server.stop("SIGTERM");
+    assert.deepEqual(await catchUp(await start(t), page), ["recovered", 1]);
+  });
+
+  test("the server waits for a busy file after a silent client has used up the drain", limit, async (t) => {
+    const server = await restart(t, await start(t));
+    const page = await visit(server);
+    await send(server, 1);
+    (await User.connect(server, sign({ sub: 8 }))).socket.pause();
+    using backup = new DatabaseSync(pathOf(t), { timeout: 5_000 });
+    backup.exec("BEGIN; SELECT * FROM sqlite_schema");
+    const stopped = server.stop("SIGTERM");
+    await sleep(5_500);
+    backup.exec("COMMIT");
+    assert.equal(await stopped, 0);
+    assert.deepEqual(await catchUp(await start(t), page), ["recovered", 1]);
+  });
+
+  test("a server that cannot listen leaves the checkpoint for the next one", limit, async (t) => {
+    const server = await start(t);
+    const page = await visit(server);
+    await send(server, 1);
+    await server.stop("SIGTERM");
+    const other = await serve(t, "--allow * --state off");
+    for (const listener of [`--api-listen ${new URL(other.url).host}`, `--unix ${stateFolder(t)}/none/http.sock`]) {
+      await assert.rejects(start(t, `--history inbox:* ${listener}`), /cannot listen/);
+    }
     assert.deepEqual(await catchUp(await start(t), page), ["recovered", 1]);
   });
 

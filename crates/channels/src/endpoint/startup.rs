@@ -1,6 +1,8 @@
 //! Starts an endpoint, in a fixed order: histories, rooms, adapter, workers. An adapter must create its shared log and
 //! its leases before it starts, and a connection can come as soon as the workers run.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 #[cfg(feature = "testing")]
 use wingbeat_transport::hooks::LocalWorker;
@@ -13,6 +15,13 @@ use super::SocketPaths;
 use crate::access::Revocation;
 use crate::error::Error;
 use crate::pubsub::NoSharedLog;
+
+/// How long a node waits for the broker after the time of its shutdown is over.
+const FLUSH_TIME: Duration = Duration::from_secs(1);
+
+/// How long a server waits for its checkpoint after the time of its shutdown is over, which one silent client causes.
+/// With the drain of the standalone server, this stays within the 10 seconds that Docker allows.
+const CHECKPOINT_TIME: Duration = Duration::from_secs(6);
 
 /// The methods that start the endpoint.
 impl<A: Send + Sync + 'static> Endpoint<A> {
@@ -42,6 +51,11 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         S: HttpService<B>,
         B: http_body::Body<Data = Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
     {
+        // Opening the state file uses up its checkpoint, so a server that can't listen must fail before that.
+        #[cfg(feature = "state-file")]
+        if self.state_file.is_some() && self.shared.handle.pubsub().cluster().is_none() {
+            self.server.bind()?;
+        }
         let secret = self.prepare()?;
         let handle = self.shared.handle.clone();
         let running = handle.pubsub().with_adapter_started(secret, || self.server.start(app).map_err(Error::from))?;
@@ -63,7 +77,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     ///
     /// After the signal, the server [drains](Running::drain) for up to 30 seconds so that callbacks and
     /// [tasks](crate::EndpointHandle::spawn) can finish. A second signal cancels them. In either case, the server may
-    /// wait one more second for the broker.
+    /// wait one more second for the broker, or six more for its state file.
     ///
     /// To get the server's address or change the drain's timeout, use [`start`](Self::start) and
     /// [`Running::drain_at_signal`] instead.
@@ -155,7 +169,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
             self.shared.handle.open_state_file(path).map_err(Error::StateFile)?;
         }
         if self.shared.handle.state_file().is_some() {
-            self.server.set_last_task(self.shared.handle.leave_state_file());
+            self.server.set_last_task(self.shared.handle.leave_state_file(), CHECKPOINT_TIME);
         }
 
         if let Some(rooms) = &self.extension
@@ -170,7 +184,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
             return Err(Error::OnlineWithoutLeases);
         }
         if pubsub.cluster().is_some() {
-            self.server.set_last_task(self.shared.handle.leave_cluster());
+            self.server.set_last_task(self.shared.handle.leave_cluster(), FLUSH_TIME);
         } else if let Some(name) = self.broker_variable {
             tracing::warn!("{name} is set, but this server runs without other nodes: call Endpoint::with_adapter");
         }

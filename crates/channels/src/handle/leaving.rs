@@ -13,7 +13,7 @@ impl EndpointHandle {
         let endpoint = Arc::downgrade(&self.services);
         async move {
             let Some(endpoint) = endpoint.upgrade() else { return };
-            let mut flush = FlushGuard { is_done: false };
+            let mut flush = StepGuard::new("the broker has not answered: any unconfirmed broadcasts may be lost");
             let log = endpoint.pubsub.begin_ending();
             endpoint.presence.end_replication().await;
             if let Some(cluster) = endpoint.pubsub.cluster() {
@@ -34,28 +34,33 @@ impl EndpointHandle {
         async move {
             let Some(endpoint) = endpoint.upgrade() else { return };
             let Some(state_file) = endpoint.state_file.get() else { return };
+            let mut save = StepGuard::new("the state file is not written: the next server tells clients of a gap");
             state_file.finish(FinalCheckpoint::take(&endpoint.pubsub, &endpoint.recent_calls)).await;
+            save.finish();
         }
     }
 }
 
-/// Logs a warning if it is dropped before the adapter is flushed, which happens when the shutdown runs out of time.
-struct FlushGuard {
-    is_done: bool,
+/// Logs a warning if it is dropped before its step is done, which happens when the shutdown runs out of time.
+struct StepGuard {
+    /// What it means that the step is not done. `None` once it is.
+    consequence: Option<&'static str>,
 }
 
-impl FlushGuard {
+impl StepGuard {
+    fn new(consequence: &'static str) -> Self {
+        Self { consequence: Some(consequence) }
+    }
+
     fn finish(&mut self) {
-        self.is_done = true;
+        self.consequence = None;
     }
 }
 
-impl Drop for FlushGuard {
+impl Drop for StepGuard {
     fn drop(&mut self) {
-        if !self.is_done {
-            tracing::warn!(
-                "the time for the shutdown is over, and the broker has not answered: any unconfirmed broadcasts may be lost"
-            );
+        if let Some(consequence) = self.consequence {
+            tracing::warn!("the time for the shutdown is over, and {consequence}");
         }
     }
 }

@@ -18,7 +18,7 @@ pub(super) fn choose(given: Option<PathBuf>, address: &ListenAddress) -> Option<
 
 /// Also accepts the words that YAML and other programs use, because each would otherwise name a file.
 fn is_off(path: &Path) -> bool {
-    ["off", "false", "none"].into_iter().any(|word| path.as_os_str().eq_ignore_ascii_case(word))
+    ["off", "false", "no", "0", "none"].into_iter().any(|word| path.as_os_str().eq_ignore_ascii_case(word))
 }
 
 fn default_directory() -> PathBuf {
@@ -67,9 +67,10 @@ mod tests {
     #[test]
     fn each_word_for_off_names_no_file() {
         let address = ListenAddress::Tcp(([127, 0, 0, 1], 4000).into());
-        for (given, is_file) in [("off", false), ("OFF", false), ("False", false), ("none", false), ("./off", true)] {
-            assert_eq!(choose(Some(given.into()), &address).is_some(), is_file, "{given}");
+        for given in ["off", "OFF", "False", "no", "0", "none"] {
+            assert_eq!(choose(Some(given.into()), &address), None, "{given}");
         }
+        assert!(choose(Some("./off".into()), &address).is_some());
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The hidden methods that configure a server, or open a connection without a handshake.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::budget::{Newcomer, ServerMemory};
 use crate::in_memory::MemoryStream;
@@ -11,7 +12,7 @@ use crate::options::CheckOrigin;
 use crate::options::drain::Drainer;
 use crate::server::last_task::LastTask;
 use crate::workers::{OpenError, WorkerId};
-use crate::{Handler, Server, SocketOptions};
+use crate::{Error, Handler, Server, SocketOptions};
 
 #[doc(hidden)]
 impl Server {
@@ -21,9 +22,18 @@ impl Server {
         &self.memory
     }
 
-    /// Sets the task that a drain or shutdown runs after the workers have ended.
-    pub fn set_last_task(&mut self, task: impl Future<Output = ()> + Send + 'static) {
-        self.last_task = LastTask::new(Box::pin(task));
+    /// Sets the task that a drain or shutdown runs after the workers have ended. It gets at least `min_time`.
+    pub fn set_last_task(&mut self, task: impl Future<Output = ()> + Send + 'static, min_time: Duration) {
+        self.last_task = LastTask::new(Box::pin(task), min_time);
+    }
+
+    /// Binds the listeners ahead of [`start`](Self::start). Clients that connect in between wait.
+    ///
+    /// # Errors
+    /// Returns an error if an address is in use, or can't be bound.
+    pub fn bind(&mut self) -> Result<(), Error> {
+        self.bound = Some(self.bind_all(&self.listeners())?);
+        Ok(())
     }
 
     /// Answers requests for `path` with HTTP responses only, never with a WebSocket. `mount` can read the request

@@ -11,10 +11,6 @@ use tokio::sync::watch;
 
 use crate::clock;
 
-/// The minimum time for the task that runs after all workers have ended, even if the deadline of the shutdown has
-/// passed.
-pub(super) const MIN_TIME: Duration = Duration::from_secs(1);
-
 type BoxedTask = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The task that runs after all workers have ended, for example to send their last broadcasts to the broker. By default
@@ -22,14 +18,16 @@ type BoxedTask = Pin<Box<dyn Future<Output = ()> + Send>>;
 #[derive(Default)]
 pub(crate) struct LastTask {
     task: Mutex<Option<BoxedTask>>,
+    /// How long the task may run even if the deadline of the shutdown has passed.
+    min_time: Duration,
     ended_workers: AtomicUsize,
     /// When the time of the shutdown is over.
     deadline: watch::Sender<Option<Instant>>,
 }
 
 impl LastTask {
-    pub(crate) fn new(task: BoxedTask) -> Self {
-        Self { task: Mutex::new(Some(task)), ..Self::default() }
+    pub(crate) fn new(task: BoxedTask, min_time: Duration) -> Self {
+        Self { task: Mutex::new(Some(task)), min_time, ..Self::default() }
     }
 
     /// Records that a drain begins, with the deadline `by`. The deadline of an earlier drain or shutdown stays, as it
@@ -52,7 +50,7 @@ impl LastTask {
         }
         let mut task = self.task.lock().take()?;
         let mut deadline = self.deadline.subscribe();
-        let earliest_end = clock::now() + MIN_TIME;
+        let earliest_end = clock::now() + self.min_time;
         Some(async move {
             loop {
                 let end = deadline.borrow_and_update().map_or(earliest_end, |end| end.max(earliest_end));

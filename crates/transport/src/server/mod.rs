@@ -88,7 +88,11 @@ pub struct Server {
     observer: Option<Arc<dyn Observer>>,
     pub(crate) last_task: LastTask,
     pub(crate) start_hook: Option<StartHook>,
+    pub(crate) bound: Option<BoundListeners>,
 }
+
+/// The sets of acceptors, each with one for every listener, and the local addresses of the listeners that have one.
+pub(crate) type BoundListeners = (Vec<Vec<Acceptor>>, Vec<SocketAddr>);
 
 type StartHook = Box<dyn FnOnce(Option<String>) + Send + Sync>;
 
@@ -109,6 +113,7 @@ impl Server {
             observer: None,
             last_task: LastTask::default(),
             start_hook: None,
+            bound: None,
         }
     }
 
@@ -229,10 +234,7 @@ impl Server {
 
     /// Calls `application` once for each worker, so that the workers share no lock.
     fn start_with(self, application: &dyn Fn() -> ErasedService) -> Result<Running, Error> {
-        let listeners = match &self.config.listeners[..] {
-            [] => vec![self.config.listen.into()],
-            listeners => listeners.to_vec(),
-        };
+        let listeners = self.listeners();
         let serve_http = |server: &Arc<ServerState>, worker, stop: &watch::Receiver<bool>| -> ServeHttp {
             let http = HttpContext { application: application(), server: server.clone(), worker, stop: stop.clone() };
             Box::new(move |stream, early, source, permit| http.clone().spawn(stream, early, source, permit))
@@ -241,17 +243,39 @@ impl Server {
     }
 
     /// Starts the workers. Without `listeners`, they serve only connections that are passed to them.
+    pub(crate) fn listeners(&self) -> Vec<Listener> {
+        match &self.config.listeners[..] {
+            [] => vec![self.config.listen.into()],
+            listeners => listeners.to_vec(),
+        }
+    }
+
+    /// If the kernel spreads the connections, each worker gets its own set of acceptors. Otherwise the only set goes to
+    /// a `Distributor`, and the workers get empty ones.
+    pub(crate) fn bind_all(&self, listeners: &[Listener]) -> Result<BoundListeners, Error> {
+        if listeners.len() > MAX_LISTENERS {
+            return Err(Error::Listeners(listeners.len()));
+        }
+        let count = if system::balances_listeners() { self.config.threads } else { 1 };
+        let mut sets: Vec<Vec<Acceptor>> = (0..count).map(|_| Vec::new()).collect();
+        let mut local_addrs = Vec::new();
+        for listener in listeners {
+            let (acceptors, local) = bind(&listener.place, count, &self.config)?;
+            local_addrs.extend(local);
+            for (set, acceptor) in sets.iter_mut().zip(acceptors) {
+                set.push(acceptor);
+            }
+        }
+        Ok((sets, local_addrs))
+    }
+
     pub(crate) fn start_workers(
         mut self,
         listeners: Vec<Listener>,
         serve_http: impl Fn(&Arc<ServerState>, WorkerId, &watch::Receiver<bool>) -> ServeHttp,
     ) -> Result<(Running, watch::Receiver<bool>), Error> {
-        // If the kernel spreads the connections, each worker gets its own set of acceptors. Otherwise the only set goes
-        // to a `Distributor`, and the workers get empty ones.
-        let is_balanced = system::balances_listeners();
-        let sets = if is_balanced { self.config.threads } else { 1 };
-        let (mut acceptors, local_addrs) = bind_all(&self.config, &listeners, sets)?;
-        let distributed = acceptors.pop_if(|set| !is_balanced && !set.is_empty());
+        let (mut acceptors, local_addrs) = self.bound.take().map_or_else(|| self.bind_all(&listeners), Ok)?;
+        let distributed = acceptors.pop_if(|set| !system::balances_listeners() && !set.is_empty());
         let acceptors = acceptors.into_iter().chain(std::iter::repeat_with(Vec::new));
 
         let start_hook = self.start_hook.take();
@@ -334,29 +358,6 @@ impl Server {
         crate::observer::metrics::describe();
         Ok((Arc::new(server), receivers))
     }
-}
-
-/// Binds all listeners. Returns `count` sets of acceptors, each in the order of the listeners, and all TCP addresses.
-fn bind_all(
-    config: &Config,
-    listeners: &[Listener],
-    count: usize,
-) -> Result<(Vec<Vec<Acceptor>>, Vec<SocketAddr>), Error> {
-    if listeners.len() > MAX_LISTENERS {
-        return Err(Error::Listeners(listeners.len()));
-    }
-    let mut sets: Vec<Vec<Acceptor>> = (0..count).map(|_| Vec::new()).collect();
-    let mut local_addrs = Vec::new();
-    for listener in listeners {
-        let (acceptors, local) = bind(&listener.place, count, config)?;
-        if let Some(local) = local {
-            local_addrs.push(local);
-        }
-        for (set, acceptor) in sets.iter_mut().zip(acceptors) {
-            set.push(acceptor);
-        }
-    }
-    Ok((sets, local_addrs))
 }
 
 impl std::fmt::Debug for Server {

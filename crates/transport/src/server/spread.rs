@@ -13,12 +13,14 @@ use parking_lot::Mutex;
 
 use crate::clock;
 use crate::options::drain::Drain;
-use crate::server::last_task;
 use crate::server::state::ServerState;
 use crate::worker::turn::Turn;
 
 /// How often a worker closes the connections that are due.
 const STEP: Duration = Duration::from_millis(20);
+
+/// The time that is set aside for the last task. Only a slow disk makes that task take longer.
+const LAST_TASK_TIME: Duration = Duration::from_secs(1);
 
 /// The time that a process needs to exit after its last task.
 const EXIT_TIME: Duration = Duration::from_millis(200);
@@ -85,7 +87,7 @@ impl Spread {
             return;
         }
         // The last task may outlast the drain, and must also be over `within` after the end of the spread.
-        let time_left = (end + self.drain.within).saturating_duration_since(now + last_task::MIN_TIME + EXIT_TIME);
+        let time_left = (end + self.drain.within).saturating_duration_since(now + LAST_TASK_TIME + EXIT_TIME);
         self.server.begin_drain(self.drain.clone().with_within(time_left.min(self.drain.within)));
     }
 }

@@ -76,7 +76,11 @@ impl StateKeeper {
         let path = self.path.display();
         match saved {
             Ok(true) => tracing::info!(%path, "saved a checkpoint for the next server"),
-            Ok(false) => tracing::info!(%path, "saving no checkpoint, because another server uses the state file"),
+            Ok(false) => tracing::warn!(
+                %path,
+                "saving no checkpoint, because another server uses the state file, so clients are told of a gap. To keep \
+                 the histories, start the next server after this one has exited"
+            ),
             Err(error) => {
                 tracing::warn!(%path, %error, "cannot save the histories, so the next server tells clients of a gap");
                 // The file may still have an earlier checkpoint, and the attempt has removed all traces.
