@@ -29,8 +29,6 @@ use bytes::Bytes;
 use failure::{ApiFailure, respond};
 use http::header::CONTENT_ENCODING;
 use http::{HeaderMap, Method, StatusCode};
-use idempotency::KeyedCall;
-pub(crate) use idempotency::RecentCalls;
 use keys::ApiKeys;
 pub use options::ApiOptions;
 pub(crate) use options::KEY_VARIABLE;
@@ -46,6 +44,7 @@ use crate::cluster::{AppendError, BatchMessage, ConfirmReceiver};
 use crate::handle::EndpointHandle;
 use crate::history::Priority;
 use crate::limits::{Rate, RateLimits, rate};
+use crate::pubsub::recent_calls::KeyedCall;
 use crate::pubsub::{BatchAttempt, BatchError};
 use crate::telemetry::{self, PeerIp};
 

@@ -19,12 +19,12 @@ use wingbeat_phoenix::{IntoPayload, Topic};
 use wingbeat_transport::hooks::ServerMemory;
 use wingbeat_transport::workers::Workers;
 
-use crate::api::RecentCalls;
 use crate::delivery::{Broadcast, SubscriberId, Subscription};
 use crate::history::now;
 use crate::limits::RateLimits;
 use crate::online::OnlineService;
 use crate::presence::PresenceService;
+use crate::pubsub::recent_calls::RecentCalls;
 use crate::pubsub::{BroadcastError, PubSub};
 use crate::state_file::StateFile;
 use crate::telemetry::{ChannelStats, Telemetry};

@@ -15,6 +15,7 @@ mod early;
 mod error;
 mod histories;
 mod readiness;
+pub(crate) mod recent_calls;
 mod relay;
 mod removing;
 #[cfg(feature = "metrics")]

@@ -15,9 +15,9 @@ use std::time::{Duration, UNIX_EPOCH};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::api::RecentCalls;
 use crate::history::{Feed, FeedLoader, Moment, SavedLog, now};
 use crate::pubsub::PubSub;
+use crate::pubsub::recent_calls::RecentCalls;
 use crate::refusal::to_millis;
 
 const HEAD: usize = 0;

@@ -14,10 +14,10 @@ use super::database::{Changes, Database, DatabaseError};
 use super::server_lock::ServerLock;
 use super::{Exchange, NotStored, POLL_INTERVAL, StateFile, StoredUser, Unwritten};
 use crate::access::{Access, LateRemoval, Revocation, RevocationKey};
-use crate::api::RecentCalls;
 use crate::history::{RevocationSource, now};
 use crate::presence::PresenceKey;
 use crate::pubsub::PubSub;
+use crate::pubsub::recent_calls::RecentCalls;
 
 /// How long the keeper waits before it repeats a read or a write that has failed. A new revocation does not wait.
 const RETRY_AFTER: Duration = Duration::from_secs(5);

@@ -6,9 +6,9 @@ use std::time::Instant;
 use parking_lot::Mutex;
 
 use super::{RETRY_AFTER, StateKeeper};
-use crate::api::RecentCalls;
 use crate::history::now;
 use crate::pubsub::PubSub;
+use crate::pubsub::recent_calls::RecentCalls;
 use crate::state_file::POLL_INTERVAL;
 use crate::state_file::checkpoint::{FinalCheckpoint, FinalCheckpointReader, UnusableCheckpoint};
 use crate::state_file::database::DatabaseError;
