@@ -9,9 +9,6 @@ import { copyOf } from "../json.js";
 /** @import { JoinKind } from "./cursor.js" */
 /** @import { Member } from "./member.js" */
 
-/** @typedef {{member: Member, kind: JoinKind | undefined}} Admitted */
-/** @typedef {{member: Member, depth: number, canShare: boolean}} Call the callbacks of one channel for one join */
-
 /** From this depth, the channels that have opened others aren't told. */
 const MAX_DEPTH = 2;
 /**
@@ -26,9 +23,9 @@ const MAX_WAITING_MS = 10_000;
 
 /** @internal */
 export class Announcer {
-  /** @type {Call | undefined} */
+  /** @type {{member: Member, depth: number, canShare: boolean} | undefined} the running callbacks of one channel */
   _running;
-  /** @type {Map<Call, number>} the `async` callbacks that wait, and since when */
+  /** @type {Map<{member: Member, depth: number, canShare: boolean}, number>} the `async` callbacks that wait, and since when */
   _waiting = new Map();
   /** @type {Map<symbol, {member: Member, kind: JoinKind}>} the channels that are told after the pause */
   _postponed = new Map();
@@ -39,7 +36,10 @@ export class Announcer {
     return this._running?.canShare ?? false;
   }
 
-  /** @param {Admitted[]} admitted @param {any} response @param {number} depth @param {boolean} canShare */
+  /**
+   * @param {{member: Member, kind: JoinKind | undefined}[]} admitted
+   * @param {any} response @param {number} depth @param {boolean} canShare
+   */
   announce(admitted, response, depth, canShare) {
     for (const { member, kind } of admitted) {
       if (!kind) continue;
@@ -89,7 +89,7 @@ export class Announcer {
     }
   }
 
-  /** @param {Call} call @param {JoinKind} kind @param {any} response */
+  /** @param {{member: Member, depth: number, canShare: boolean}} call @param {JoinKind} kind @param {any} response */
   _tell(call, kind, response) {
     this._running = call;
     // A callback may change the response, and a channel that it opens needs the original.
