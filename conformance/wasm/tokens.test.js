@@ -90,10 +90,11 @@ describe("the guide's program with a token function", { concurrency: true }, () 
       await untilAfter(backend.expiry);
       await serve(t, FLAGS, variables);
       Object.assign(backend, { lifetime: HOUR, outages: 0 });
-      // The history has ended with the old server.
-      await expectNotes(1, "gap");
+      // Only a server that drains passes its history on.
+      const before = signal === "SIGTERM" ? [1] : [1, "gap"];
+      await expectNotes(...before);
       await publish(2);
-      await expectNotes(1, "gap", 2);
+      await expectNotes(...before, 2);
     });
   }
 
