@@ -10,4 +10,5 @@ export { resumableFetch } from "./stream/fetch.js";
 export { watchAnswers } from "./stream/watcher.js";
 
 /** @typedef {import("./stream/error.js").StreamError} StreamError */
+/** @typedef {import("./stream/token.js").TopicToken} TopicToken */
 /** @typedef {import("./stream/watcher.js").AnswerState} AnswerState */

@@ -68,19 +68,26 @@ export class Driver {
       /** What a log or a debugger shows of the object. */
       describe: () => this.#send({ command: "describe", api }),
       /** @param {unknown} ticket @param {{ onEnd?: "record" | "raise" }} [options] */
-      stream: (ticket, options) => this.#stream(api, ticket, options?.onEnd),
+      stream: (ticket, options) => this.#stream("stream", api, ticket, options?.onEnd),
+      /**
+       * Like `stream`, but its `result` resolves as soon as the call has returned the body.
+       * @param {unknown} ticket
+       * @param {{ onEnd?: "record" | "raise" }} [options]
+       */
+      respond: (ticket, options) => this.#stream("respond", api, ticket, options?.onEnd),
     };
   }
 
   /**
    * Starts a stream. Its iterator blocks until it gets a step, and each step resolves when the iterator has taken it.
+   * @param {"stream" | "respond"} command
    * @param {string} api
    * @param {unknown} ticket
    * @param {string} [onEnd]
    */
-  #stream(api, ticket, onEnd) {
+  #stream(command, api, ticket, onEnd) {
     const stream = randomUUID();
-    const result = this.#send({ command: "stream", api, stream, ticket, onEnd });
+    const result = this.#send({ command, api, stream, ticket, onEnd });
     // The test awaits the result later.
     result.catch(() => {});
     /** @param {string} step @param {unknown} [chunk] */
@@ -98,6 +105,12 @@ export class Driver {
       cancel: () => feed("cancel"),
       /** What has happened so far: `started` and `closed` for the iterator, and the ending that `onEnd` got. */
       log: () => this.#send({ command: "log", stream }),
+      /** Reads the next chunk of `respond`'s body as text, or `null` at its end. Nothing else reads the body. */
+      read: () => this.#send({ command: "read", stream }),
+      /** Cancels that body, as a server does when its client leaves. */
+      leave: () => this.#send({ command: "leave", stream }),
+      /** The messages of the errors that `respond` has passed to `onError`. */
+      errors: () => this.#send({ command: "errors", stream }),
     };
   }
 

@@ -48,7 +48,6 @@ const STATUSES_OF_ONE_MESSAGE = [400, 403, 413];
 export class PieceSender {
   #sender;
   #timeoutMs;
-  #isPaced;
   /** @type {Set<Stream>} */
   #streams = new Set();
   /** @type {Set<Stream>} they take turns, so none starves behind a large chunk or a rate limit */
@@ -74,7 +73,7 @@ export class PieceSender {
   constructor(sender, timeoutMs, isPaced) {
     this.#sender = sender;
     this.#timeoutMs = timeoutMs;
-    this.#isPaced = isPaced;
+    this.isPaced = isPaced;
   }
 
   /** @param {string} topic @param {import("./pieces.js").Pieces} pieces @returns {Stream} */
@@ -86,7 +85,7 @@ export class PieceSender {
       this.#ticker = setTimeout(() => this.#tick(), INTERVAL_MS);
     }
     this.#streams.add(stream);
-    this.#hurry(stream);
+    this.hurry(stream);
     return stream;
   }
 
@@ -99,7 +98,7 @@ export class PieceSender {
   write(stream, chunk) {
     const { pieces } = stream;
     pieces.add(chunk, performance.now());
-    if (pieces.isUrgent || !this.#isPaced) this.#hurry(stream);
+    if (pieces.isUrgent || !this.isPaced) this.hurry(stream);
     if (this.#outage || stream.error) pieces.limitBuffer();
     else if (pieces.isFarAhead) return new Promise((resolve) => Object.assign(stream, { release: resolve }));
     return undefined;
@@ -113,13 +112,13 @@ export class PieceSender {
   async finish(stream, ending) {
     stream.pieces.finish(ending);
     stream.endedAt = performance.now();
-    this.#hurry(stream);
+    this.hurry(stream);
     if (this.#streams.has(stream)) await new Promise((resolve) => Object.assign(stream, { onRemoved: resolve }));
     return stream.error ?? stream.pieces.failure;
   }
 
-  /** @param {Stream} stream */
-  #hurry(stream) {
+  /** Sends the next piece without waiting for the interval. @param {Stream} stream */
+  hurry(stream) {
     if (!this.#streams.has(stream)) return;
     this.#due.add(stream);
     if (!this.#isSending) this.#sendAll();
@@ -132,7 +131,7 @@ export class PieceSender {
     for (const stream of this.#streams) {
       const isHopeless = outage && now >= Math.max(stream.endedAt, outage.beganAt) + this.#timeoutMs;
       if (isHopeless) this.#remove(stream, outage.failure);
-      else if (stream.pieces.hasPiece(now)) this.#hurry(stream);
+      else if (stream.pieces.hasPiece(now)) this.hurry(stream);
     }
   }
 
@@ -150,7 +149,7 @@ export class PieceSender {
 
   /** @param {number} ms */
   #pause(ms) {
-    return pause(this.#isPaced ? ms : 0, this.#activity.signal);
+    return pause(this.isPaced ? ms : 0, this.#activity.signal);
   }
 
   /** Counts the bytes of the JSON, in which escapes can make a piece six times as large as its text. */
@@ -233,7 +232,7 @@ export class PieceSender {
       }
       if (isLast && rejection && hasText) {
         stream.pieces.repeatEnding();
-        this.#hurry(stream);
+        this.hurry(stream);
       } else if (isLast) {
         this.#remove(stream);
       }

@@ -31,6 +31,8 @@ const KEEP_ALIVE_MS = 10_000;
 export class Pieces {
   /** @type {Failure | undefined} why text was lost; a page cannot use what follows a hole, so later pieces are empty */
   failure;
+  /** @type {((text: string) => void) | undefined} gets all text in whole characters, even after a failure */
+  onText;
   #answer = "";
   #attempt = "";
   /** @type {string | undefined} */
@@ -60,7 +62,7 @@ export class Pieces {
     return this.#bytes > FAR_AHEAD_BYTES;
   }
 
-  /** @param {string} answer @param {string} attempt @param {string} [continues] */
+  /** Until this call, text only gathers. @param {string} answer @param {string} attempt @param {string} [continues] */
   start(answer, attempt, continues) {
     this.#answer = answer;
     this.#attempt = attempt;
@@ -98,7 +100,8 @@ export class Pieces {
 
   /** @param {number} now */
   hasPiece(now) {
-    return !this.#isOver && (this.#bytes > 0 || this.#ending !== undefined || now >= this.#keepAliveAt);
+    if (!this.#attempt || this.#isOver) return false;
+    return this.#bytes > 0 || this.#ending !== undefined || now >= this.#keepAliveAt;
   }
 
   /** Returns the next piece, which may be empty. @param {number} now */
@@ -154,7 +157,9 @@ export class Pieces {
 
   /** @param {string} text */
   #append(text) {
-    if (this.failure || this.#ending) return;
+    if (this.#ending || text === "") return;
+    this.onText?.(text);
+    if (this.failure) return;
     const bytes = utf8Length(text);
     this.#text += bytes === text.length ? text : wellFormed(text);
     this.#bytes += bytes;

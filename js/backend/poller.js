@@ -18,11 +18,12 @@ const MAX_REQUEST_CHARACTERS = 80_000;
 
 /** @typedef {import("./lifecycle.js").State} State */
 /** @typedef {{ topic: string, handleState(state: State | null): void }} Watcher */
-/** @typedef {{ topic: string, resolve(state: State | null): void }} Read */
+/** @typedef {{ topic: string, resolve(state: State | null | undefined): void }} Read */
 
 /**
  * @typedef {object} Poller
- * @property {(topic: string) => Promise<State | null>} read reads a state before the next poll; `null` if that fails
+ * @property {(topic: string) => Promise<State | null | undefined>} read reads a state before the next poll, and
+ *   returns `undefined` if that fails
  * @property {(watcher: Watcher) => void} watch
  * @property {(watcher: Watcher) => void} unwatch
  */
@@ -45,7 +46,7 @@ export class HttpPoller {
     this.#sender = sender;
   }
 
-  /** @param {string} topic @returns {Promise<State | null>} */
+  /** @param {string} topic @returns {Promise<State | null | undefined>} */
   read(topic) {
     return new Promise((resolve) => {
       this.#reads.push({ topic, resolve });
@@ -74,7 +75,7 @@ export class HttpPoller {
       const reads = this.#reads.splice(0);
       const { states } = await this.#fetch(reads);
       this.#readAt = performance.now();
-      for (const { topic, resolve } of reads) resolve(states.get(topic) ?? null);
+      for (const { topic, resolve } of reads) resolve(states.get(topic));
     }
     this.#isReading = false;
   }

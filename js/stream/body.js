@@ -1,17 +1,16 @@
-// The body of an answer's response.
-
-/** How much of an answer may wait for a page that does not read it. */
-export const MAX_UNREAD_BYTES = 16 * 1024 * 1024;
+// The body of an answer's response, in a page or in a backend. Once it has ended, it ignores further text and endings.
 
 export class Body {
   #encoder = new TextEncoder();
-  /** @type {ReadableStreamDefaultController<Uint8Array> | undefined} */
+  /** @type {ReadableStreamDefaultController<Uint8Array> | undefined} unset once the stream has ended */
   #controller;
   /** @type {Error | undefined} follows the text that is still unread */
   #error;
+  #maxUnreadBytes;
 
-  /** @param {() => void} onCancel */
-  constructor(onCancel) {
+  /** @param {number} maxUnreadBytes @param {() => void} [onCancel] */
+  constructor(maxUnreadBytes, onCancel) {
+    this.#maxUnreadBytes = maxUnreadBytes;
     /** @type {ReadableStream<Uint8Array>} */
     this.stream = new ReadableStream(
       {
@@ -19,9 +18,12 @@ export class Body {
           this.#controller = controller;
         },
         pull: () => this.#failIfRead(),
-        cancel: onCancel,
+        cancel: () => {
+          this.#controller = undefined;
+          onCancel?.();
+        },
       },
-      { highWaterMark: MAX_UNREAD_BYTES, size: (bytes) => bytes.length },
+      { highWaterMark: maxUnreadBytes, size: (bytes) => bytes.length },
     );
   }
 
@@ -31,14 +33,15 @@ export class Body {
 
   /** @param {string} text */
   write(text) {
-    this.#controller?.enqueue(this.#encoder.encode(text));
+    if (!this.#error) this.#controller?.enqueue(this.#encoder.encode(text));
   }
 
   close() {
     this.#controller?.close();
+    this.#controller = undefined;
   }
 
-  /** Fails once the page has read the text so far, because the error of a stream discards its queue. @param {Error} error */
+  /** Fails once the text so far is read, because the error of a stream discards its queue. @param {Error} error */
   fail(error) {
     this.#error = error;
     this.#failIfRead();
@@ -47,9 +50,10 @@ export class Body {
   /** Fails at once. @param {unknown} error */
   abort(error) {
     this.#controller?.error(error);
+    this.#controller = undefined;
   }
 
   #failIfRead() {
-    if (this.#error && this.#controller?.desiredSize === MAX_UNREAD_BYTES) this.abort(this.#error);
+    if (this.#error && this.#controller?.desiredSize === this.#maxUnreadBytes) this.abort(this.#error);
   }
 }

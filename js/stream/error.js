@@ -16,12 +16,24 @@
  * - `refused`: The server rejected the join, or the channel was closed, for example by a kick. A temporary rejection
  *   only delays the answer.
  *
- * `reason` is the reason from the answer's ending, if it has one.
+ * `reason` is the reason from the answer's ending, if it has one. The `message` is a sentence that you can show to
+ * users, and `cause` is an error with the details for your logs.
  * @typedef {Error & {
  *   code: "stopped" | "failed" | "superseded" | "silent" | "incomplete" | "no_history" | "refused",
  *   reason: string | null,
  * }} StreamError
  */
+
+/** Pages show the message of an error to users, who know nothing of topics and pieces. */
+const MESSAGES = {
+  stopped: "The answer was stopped.",
+  failed: "The answer couldn't be completed.",
+  superseded: "The answer was replaced by a newer one.",
+  incomplete: "Part of the answer didn't arrive.",
+  silent: "The answer stopped arriving.",
+  no_history: "The answer can't be shown live.",
+  refused: "You don't have access to this answer.",
+};
 
 /**
  * A Stop gets the name `AbortError`, because SDKs treat such an error as their own Stop.
@@ -32,7 +44,8 @@
  * @returns {StreamError}
  */
 export function streamError(topic, code, why, reason = null) {
-  const error = Object.assign(new Error(`cannot read the answer in "${topic}": ${why}`), { code, reason });
+  const cause = new Error(`cannot read the answer in "${topic}": ${why}`);
+  const error = Object.assign(new Error(MESSAGES[code], { cause }), { code, reason });
   if (code === "stopped") error.name = "AbortError";
   return error;
 }

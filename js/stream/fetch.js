@@ -6,8 +6,10 @@ import { Reader } from "./reader.js";
 import { Requests } from "./requests.js";
 import { SILENCE_MS } from "./silence.js";
 import { Subscription } from "./subscription.js";
+import { checkToken } from "./token.js";
 
 /** @import { Socket } from "../wingbeat.js" */
+/** @import { TopicToken } from "./token.js" */
 
 /**
  * Returns a `fetch` function that reads AI answers from Wingbeat, for an SDK that expects a streamed response.
@@ -26,13 +28,15 @@ import { Subscription } from "./subscription.js";
  * While the socket is disconnected, the stream pauses and `silenceMs` doesn't apply. To stop waiting, abort the
  * request's signal or cancel the body. The worker keeps running.
  * @param {Socket} socket A Wingbeat socket. One from the `phoenix` package doesn't work.
- * @param {{fetch?: typeof globalThis.fetch, silenceMs?: number}} [options] `fetch` sends requests to your backend, and
- *   defaults to the global `fetch`. `silenceMs` is how many milliseconds to wait for the next piece, and defaults to
- *   60,000.
+ * @param {{fetch?: typeof globalThis.fetch, silenceMs?: number, token?: TopicToken}} [options] `fetch` sends requests
+ *   to your backend, and defaults to the global `fetch`. `silenceMs` is how many milliseconds to wait for the next
+ *   piece, and defaults to 60,000. `token` is a topic token, or a function that returns one. Without it, the function
+ *   uses the token of a watcher on the same topic, if there is one.
  * @returns {(input: RequestInfo | URL, init?: RequestInit) => Promise<Response>}
  */
-export function resumableFetch(socket, { fetch, silenceMs = SILENCE_MS } = {}) {
+export function resumableFetch(socket, { fetch, silenceMs = SILENCE_MS, token } = {}) {
   const requests = Requests.of(socket);
+  checkToken(token);
   if (!(silenceMs > 0)) throw new RangeError(`expected a positive number as silenceMs, got ${silenceMs}`);
 
   return async (input, init) => {
@@ -48,7 +52,8 @@ export function resumableFetch(socket, { fetch, silenceMs = SILENCE_MS } = {}) {
       if (signal?.aborted) throw abortError(signal);
       if (!ticket) return response;
 
-      const reader = new Reader(Subscription.of(socket, ticket.topic), { answer: ticket.answer, isResume, silenceMs, signal });
+      const options = { answer: ticket.answer, isResume, silenceMs, signal, token };
+      const reader = new Reader(Subscription.of(socket, ticket.topic), options);
       return eventStream(reader.body.stream, response.headers);
     } finally {
       requests.end(isResume && !hasBody && !signal?.aborted);

@@ -1,6 +1,6 @@
 // Turns one attempt of one answer into the body of a response.
 
-import { Body, MAX_UNREAD_BYTES } from "./body.js";
+import { Body } from "./body.js";
 import { abortError, streamError } from "./error.js";
 import { SilenceTimer } from "./silence.js";
 
@@ -13,8 +13,12 @@ import { SilenceTimer } from "./silence.js";
  * @property {string | undefined} answer the ID in the ticket; without one, the reader takes the topic's current answer
  * @property {boolean} isResume whether the body begins with the answers that this one continues
  * @property {number} silenceMs
+ * @property {import("./token.js").TopicToken | undefined} token
  * @property {AbortSignal | null | undefined} signal
  */
+
+/** How much of an answer may wait for a page that does not read it. */
+const MAX_UNREAD_BYTES = 16 * 1024 * 1024;
 
 /** A worker that finds its answer missing from the history sends a piece within about two seconds. */
 const FORGOTTEN_SILENCE_MS = 5000;
@@ -22,7 +26,7 @@ const FORGOTTEN_SILENCE_MS = 5000;
 /** @implements {Subscriber} */
 export class Reader {
   role = /** @type {const} */ ("reader");
-  body = new Body(() => this.#release());
+  body = new Body(MAX_UNREAD_BYTES, () => this.#release());
   /** @type {Attempt | undefined} the attempt whose text the body has; until there is one, a retry does no harm */
   #attempt;
   /** How many of the attempt's texts the body has. */
@@ -42,7 +46,7 @@ export class Reader {
     this.#options = options;
     this.#silence = new SilenceTimer(subscription.socket, options.silenceMs, () => this.#failAsSilent());
     options.signal?.addEventListener("abort", this.#abort);
-    subscription.add(this);
+    subscription.add(this, options.token);
   }
 
   update() {

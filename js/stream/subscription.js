@@ -2,10 +2,12 @@
 
 import { streamError } from "./error.js";
 import { parsePiece, startsAfresh } from "./piece.js";
+import { joinParams } from "./token.js";
 import { Transcript } from "./transcript.js";
 
 /** @import { Channel, Socket } from "../wingbeat.js" */
 /** @import { StreamError } from "./error.js" */
+/** @import { TopicToken } from "./token.js" */
 
 /**
  * A reader or a watcher.
@@ -38,6 +40,8 @@ export class Subscription {
   /** How many messages the server has yet to replay. Unknown, and so infinite, from a join until its `phx_history`. */
   #missed = Infinity;
   #hasHistory = true;
+  /** @type {TopicToken} the latest one that a subscriber has brought */
+  #token;
 
   /** @param {Socket} socket @param {string} topic */
   static of(socket, topic) {
@@ -63,8 +67,11 @@ export class Subscription {
     return [...this.#subscribers].some((subscriber) => subscriber.role === role);
   }
 
-  /** @param {Subscriber} subscriber */
-  add(subscriber) {
+  /** @param {Subscriber} subscriber @param {TopicToken} token */
+  add(subscriber, token) {
+    // A join without the token would be rejected, now or after the next reconnect.
+    if (token && !this.#token) this.#leave();
+    if (token) this.#token = token;
     this.#subscribers.add(subscriber);
     if (!this.#channel) return this.#join();
     if (!this.#channel.isJoined()) return;
@@ -85,7 +92,8 @@ export class Subscription {
   }
 
   #join() {
-    const channel = this.socket.channel(this.topic, {}, { history: { last: WHOLE_HISTORY } });
+    const params = this.#token ? (/** @type {[boolean?]} */ ...args) => joinParams(this.#token, args) : {};
+    const channel = this.socket.channel(this.topic, params, { history: { last: WHOLE_HISTORY } });
     this.#channel = channel;
     /** @param {(payload: any) => void} handle */
     const whileOpen = (handle) => (/** @type {unknown} */ payload) => {

@@ -4,10 +4,12 @@ import { Loader } from "../wingbeat/loader.js";
 import { Requests } from "./requests.js";
 import { SILENCE_MS, SilenceTimer } from "./silence.js";
 import { Subscription } from "./subscription.js";
+import { checkToken } from "./token.js";
 
 /** @import { Socket } from "../wingbeat.js" */
 /** @import { StreamError } from "./error.js" */
 /** @import { Subscriber } from "./subscription.js" */
+/** @import { TopicToken } from "./token.js" */
 
 /**
  * The state of a topic's latest answer.
@@ -37,13 +39,16 @@ import { Subscription } from "./subscription.js";
  * @param {Socket} socket
  * @param {string} topic
  * @param {Callback} callback
+ * @param {{token?: TopicToken}} [options] `token` is a topic token, or a function that returns one. Pass it if the
+ *   socket's token doesn't allow the topic, as in a shared chat.
  * @returns {() => void} A function that stops watching.
  */
-export function watchAnswers(socket, topic, callback) {
+export function watchAnswers(socket, topic, callback, { token } = {}) {
   const requests = Requests.of(socket);
   if (typeof topic !== "string" || !topic) throw new TypeError(`expected a topic name, got ${JSON.stringify(topic)}`);
   if (typeof callback !== "function") throw new TypeError(`expected a function as callback, got ${typeof callback}`);
-  const watcher = new Watcher(Subscription.of(socket, topic), requests, callback);
+  checkToken(token);
+  const watcher = new Watcher(Subscription.of(socket, topic), requests, callback, token);
   return () => watcher.stop();
 }
 
@@ -59,8 +64,8 @@ class Watcher {
   #silence;
   #loader;
 
-  /** @param {Subscription} subscription @param {Requests} requests @param {Callback} callback */
-  constructor(subscription, requests, callback) {
+  /** @param {Subscription} subscription @param {Requests} requests @param {Callback} callback @param {TopicToken} token */
+  constructor(subscription, requests, callback, token) {
     this.#subscription = subscription;
     this.#requests = requests;
     this.#callback = callback;
@@ -73,7 +78,7 @@ class Watcher {
       this.update();
     });
     requests.watchers.add(this);
-    subscription.add(this);
+    subscription.add(this, token);
   }
 
   stop() {

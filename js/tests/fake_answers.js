@@ -21,13 +21,14 @@ export const quietSocket = () => connected({ heartbeatIntervalMs: 1e9, reconnect
 export async function read(socket = quietSocket(), /** @type {RequestInit} */ init = {}, options = {}) {
   const response = await resumableFetch(socket, { fetch: accepted, ...options })(URL, init);
   const reader = /** @type {ReadableStream} */ (response.body).getReader();
-  const answer = { socket, reader, text: "", outcome: "open", message: "", name: "", reason: undefined };
+  const answer = { socket, reader, text: "", outcome: "open", message: "", detail: "", name: "", reason: undefined };
   const readAll = async () => {
     for (let part = await reader.read(); !part.done; part = await reader.read()) answer.text += Buffer.from(part.value);
   };
   readAll().then(
     () => Object.assign(answer, { outcome: "whole" }),
-    ({ code, name, message, reason }) => Object.assign(answer, { outcome: typeof code === "string" ? code : name, name, message, reason }),
+    ({ code, name, message, reason, cause }) =>
+      Object.assign(answer, { outcome: typeof code === "string" ? code : name, name, message, reason, detail: cause?.message }),
   );
   return answer;
 }

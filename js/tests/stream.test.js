@@ -69,7 +69,8 @@ for (const [name, [text, ...pieces]] of Object.entries(HOLES)) {
     assert.equal(answer.outcome, "open");
     await send([3, "d", "ok"]);
     assert.deepEqual([answer.text, answer.outcome], [text, "incomplete"]);
-    assert.match(answer.message, new RegExp(`piece ${text.length} is missing`));
+    assert.equal(answer.message, "Part of the answer didn't arrive.");
+    assert.match(answer.detail, new RegExp(`piece ${text.length} is missing`));
   });
 }
 
@@ -166,7 +167,7 @@ test("a refused join fails the answer, and is not repeated", async () => {
   await say("phx_reply", { status: "error", response: { reason: "too many channels joined" } });
   await pass(60_000);
   assert.equal(answer.outcome, "refused");
-  assert.match(answer.message, /"answer:7:a".*too many channels joined/);
+  assert.match(answer.detail, /"answer:7:a".*too many channels joined/);
   assert.deepEqual([answer.socket.channels, latest().events], [[], ["phx_join"]]);
 });
 
@@ -244,7 +245,9 @@ test("a body that nobody reads holds 16 MiB, and one that is read has no limit",
   const answer = await joined(socket);
   const text = "x".repeat(1024 * 1024);
   for (let n = 0; n <= 16; n++) await send([n, text, n === 16 ? "ok" : undefined]);
-  await assert.rejects(unread.text(), { code: "incomplete", message: /16777216 bytes of the body unread/ });
+  const error = await unread.text().catch((error) => error);
+  assert.equal(error.code, "incomplete");
+  assert.match(error.cause.message, /16777216 bytes of the body unread/);
   assert.deepEqual([answer.text.length, answer.outcome], [17 * text.length, "whole"]);
 });
 

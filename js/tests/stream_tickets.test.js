@@ -30,7 +30,7 @@ test("a failure has its reason, and follows the text so far", async () => {
   await replay("new", a(0, "half"), a(1, "", { end: "failed", reason: "quota" }));
   const reader = /** @type {ReadableStream} */ (response.body).getReader();
   assert.equal(`${Buffer.from((await reader.read()).value)}`, "half");
-  await assert.rejects(reader.read(), { name: "Error", code: "failed", reason: "quota", message: /quota/ });
+  await assert.rejects(reader.read(), { name: "Error", code: "failed", reason: "quota", message: "The answer couldn't be completed." });
 });
 
 test("a Stop is an AbortError, before the first piece, during the text and in the worker's last piece", async () => {

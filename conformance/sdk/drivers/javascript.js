@@ -23,6 +23,9 @@ const steps = new EventEmitter().setMaxListeners(0);
 /** @type {Map<string, unknown[]>} by stream */
 const logs = new Map();
 
+/** @type {Map<string, { reader: ReadableStreamDefaultReader<Uint8Array>, errors: string[] }>} by stream */
+const responses = new Map();
+
 /** @type {Record<string, (value: any) => unknown>} the values that JSON lacks */
 const SPECIAL = {
   undefined: () => undefined,
@@ -51,8 +54,8 @@ async function* chunks(queue, log, signal) {
   }
 }
 
-/** @param {any} command */
-function stream({ api, stream: id, ticket, onEnd: mode }) {
+/** Returns the iterator and the options of `stream` or `respond`. @param {any} command */
+function worker({ stream: id, onEnd: mode }) {
   /** @type {unknown[]} */
   const log = [];
   logs.set(id, log);
@@ -70,7 +73,29 @@ function stream({ api, stream: id, ticket, onEnd: mode }) {
     log.push(ending);
     if (mode === "raise") throw new Error("the database is gone");
   }
-  return apis.get(api).stream(ticket, start, mode ? { onEnd } : {});
+  return { start, options: mode ? { onEnd } : {} };
+}
+
+/** @param {any} command */
+function stream(command) {
+  const { start, options } = worker(command);
+  return apis.get(command.api).stream(command.ticket, start, options);
+}
+
+/** @param {any} command */
+function respond(command) {
+  const { start, options } = worker(command);
+  /** @type {string[]} */
+  const errors = [];
+  const onError = (/** @type {Error} */ error) => errors.push(error.message);
+  const body = apis.get(command.api).respond(command.ticket, start, { ...options, onError });
+  responses.set(command.stream, { reader: body.getReader(), errors });
+}
+
+/** @param {any} command */
+async function read(command) {
+  const chunk = await responses.get(command.stream)?.reader.read();
+  return chunk?.value ? Buffer.from(chunk.value).toString() : null;
 }
 
 /** @type {Record<string, (fake: FakeApi, command: any) => unknown>} */
@@ -93,6 +118,10 @@ const COMMANDS = {
   call: ({ api, name, args }) => apis.get(api)[name](...args),
   sign: ({ secret, user, options }) => signToken(secret, user, options),
   stream,
+  respond,
+  read,
+  leave: (command) => responses.get(command.stream)?.reader.cancel(),
+  errors: (command) => responses.get(command.stream)?.errors,
   feed: (command) => new Promise((taken) => steps.emit(command.stream, command, taken)),
   log: (command) => logs.get(command.stream),
 };
