@@ -448,7 +448,9 @@ components:
             end: { const: stopped }
             reason: { $ref: "#/components/schemas/Reason" }
     AnswerState:
-      description: The highest answer of a topic, and its highest attempt. Null if the topic has no history, or no pieces in it.
+      description: >-
+        The highest answer of a topic, and its highest attempt. Once an answer has ended with `ok`, only a higher answer changes the state.
+        Null if the topic has no history, or no pieces in it.
       type: [object, "null"]
       required: [answer, attempt, end, reason]
       properties:

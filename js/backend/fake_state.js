@@ -41,8 +41,9 @@ export function stateAfter(pieces) {
 
 /** @param {State} state @param {any} piece */
 function apply(state, { attempt: givenAttempt, n = null, end = null, reason = null }) {
+  if (state.end === "ok") return;
   if (end && n === null) {
-    if (state.end !== "ok" && state.end !== "stopped") Object.assign(state, { end, reason });
+    if (state.end !== "stopped") Object.assign(state, { end, reason });
     return;
   }
   const attempt = givenAttempt ?? "";

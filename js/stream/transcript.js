@@ -1,5 +1,5 @@
 // The state and the text of a topic's current answer. The highest answer wins, and within it the highest attempt, in
-// whatever order their pieces arrive. The server applies the same rule. This file does no IO.
+// whatever order their pieces arrive. A complete answer is final. The server applies the same rule. This file does no IO.
 
 import { startsAfresh } from "./piece.js";
 
@@ -65,7 +65,7 @@ export class Answer {
 
   /** @param {Piece} stop */
   stop({ reason }) {
-    if (this.end === "ok" || this.end === "stopped") return;
+    if (this.end === "stopped") return;
     this.end = "stopped";
     this.reason = reason ?? null;
   }
@@ -104,7 +104,7 @@ export class Transcript {
     if (!this.current || piece.answer > this.current.id) this.#begin(piece.answer);
     // An earlier answer still takes its pieces, because the ask that continues it can overtake its last one.
     const answer = this.#answers.get(piece.answer);
-    if (!answer) return false;
+    if (!answer || answer.end === "ok") return false;
     if (piece.action === "stop") answer.stop(piece);
     if (piece.action === "stop" || piece.attempt < answer.attempt.id) return false;
 

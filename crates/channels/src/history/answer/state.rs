@@ -1,6 +1,7 @@
 //! The rule for the state of a topic's answer: the highest answer wins, and within it the highest attempt. The order of
-//! arrival cannot decide, because the first piece of a replaced attempt can come last. Pages apply the same rule, and
-//! `conformance/sdk/answer-states.json` has the cases for both.
+//! arrival cannot decide, because the first piece of a replaced attempt can come last. A complete answer is final,
+//! because a queue may deliver its job again. Pages apply the same rule, and `conformance/sdk/answer-states.json` has
+//! the cases for both.
 
 use std::time::Duration;
 
@@ -58,9 +59,12 @@ impl AnswerState {
         if piece.answer > self.answer {
             *self = Self { answer: piece.answer, ..Self::default() };
         }
+        if self.end() == Some(AnswerEnd::Ok) {
+            return;
+        }
         match piece.action {
             PieceAction::Stop(ending) => {
-                if !matches!(self.end(), Some(AnswerEnd::Ok | AnswerEnd::Stopped)) {
+                if self.end() != Some(AnswerEnd::Stopped) {
                     self.phase = AnswerPhase::Stopping(ending);
                 }
             }

@@ -74,11 +74,27 @@ fn the_spelling_of_the_json_does_not_matter() {
 
 proptest! {
     #[test]
-    fn the_same_answer_and_attempt_win_in_any_order(
+    fn the_same_answer_wins_in_any_order_and_the_same_attempt_unless_one_is_complete(
         (pieces, shuffled) in prop::collection::vec(any_piece(), 1..12).prop_flat_map(|it| (Just(it.clone()), Just(it).prop_shuffle())),
     ) {
         let [one, other] = [pieces, shuffled].map(|pieces| report(&state_after(pieces)));
-        prop_assert_eq!([&one["answer"], &one["attempt"]], [&other["answer"], &other["attempt"]]);
+        prop_assert_eq!(&one["answer"], &other["answer"]);
+        if one["end"] != "ok" && other["end"] != "ok" {
+            prop_assert_eq!(&one["attempt"], &other["attempt"]);
+        }
+    }
+
+    #[test]
+    fn only_a_higher_answer_changes_the_state_of_a_complete_one(pieces in prop::collection::vec(any_piece(), 1..12)) {
+        let mut state = AnswerState::default();
+        for piece in pieces {
+            let before = report(&state);
+            state.handle_piece(piece, Duration::ZERO);
+            let after = report(&state);
+            if before["end"] == "ok" && before["answer"] == after["answer"] {
+                prop_assert_eq!(before, after);
+            }
+        }
     }
 
     #[test]
