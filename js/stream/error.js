@@ -12,6 +12,7 @@
  *   also occurs if the page leaves 16 MiB of the body unread.
  * - `silent`: Nothing arrived for `silenceMs`. Either the worker died or is still queued, or the history expired. With
  *   a watcher on the topic, the limit is 5 seconds once the history has dropped the answer.
+ * - `unreachable`: The page couldn't join the topic in time, so load the stored answer. The worker keeps running.
  * - `no_history`: The topic doesn't have history enabled.
  * - `refused`: The server rejected the join, or the channel was closed, for example by a kick. A temporary rejection
  *   only delays the answer.
@@ -19,7 +20,7 @@
  * `reason` is the reason from the answer's ending, if it has one. The `message` is a sentence that you can show to
  * users, and `cause` is an error with the details for your logs.
  * @typedef {Error & {
- *   code: "stopped" | "failed" | "superseded" | "silent" | "incomplete" | "no_history" | "refused",
+ *   code: "stopped" | "failed" | "superseded" | "silent" | "incomplete" | "unreachable" | "no_history" | "refused",
  *   reason: string | null,
  * }} StreamError
  */
@@ -31,6 +32,7 @@ const MESSAGES = {
   superseded: "The answer was replaced by a newer one.",
   incomplete: "Part of the answer didn't arrive.",
   silent: "The answer stopped arriving.",
+  unreachable: "The answer can't be shown live, because there's no connection.",
   no_history: "The answer can't be shown live.",
   refused: "You don't have access to this answer.",
 };

@@ -25,8 +25,10 @@ import { checkToken } from "./token.js";
  * For a `GET`, the text begins with the answers that this one continues, because an SDK rebuilds a resumed message from
  * the stream alone.
  *
- * While the socket is disconnected, the stream pauses and `silenceMs` doesn't apply. To stop waiting, abort the
- * request's signal or cancel the body. The worker keeps running.
+ * While the socket is disconnected, the stream pauses. It fails with `unreachable` if the page can't join the topic
+ * within `silenceMs`, or can't rejoin it within `silenceMs` or 60 seconds, whichever is longer. That time doesn't run
+ * while the page is hidden or offline, or after `socket.disconnect()`. To stop waiting, abort the request's signal or
+ * cancel the body. The worker keeps running.
  * @param {Socket} socket A Wingbeat socket. One from the `phoenix` package doesn't work.
  * @param {{fetch?: typeof globalThis.fetch, silenceMs?: number, token?: TopicToken}} [options] `fetch` sends requests
  *   to your backend, and defaults to the global `fetch`. `silenceMs` is how many milliseconds to wait for the next

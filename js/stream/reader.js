@@ -1,8 +1,9 @@
 // Turns one attempt of one answer into the body of a response.
 
+import { AbsenceTimer } from "./absence.js";
 import { Body } from "./body.js";
 import { abortError, streamError } from "./error.js";
-import { SilenceTimer } from "./silence.js";
+import { SILENCE_MS, SilenceTimer } from "./silence.js";
 
 /** @import { StreamError } from "./error.js" */
 /** @import { Subscriber, Subscription } from "./subscription.js" */
@@ -35,6 +36,8 @@ export class Reader {
   #subscription;
   #options;
   #silence;
+  #absence;
+  #hasJoined = false;
   #abort = () => {
     this.#release();
     this.body.abort(abortError(/** @type {AbortSignal} */ (this.#options.signal)));
@@ -45,6 +48,7 @@ export class Reader {
     this.#subscription = subscription;
     this.#options = options;
     this.#silence = new SilenceTimer(subscription.socket, options.silenceMs, () => this.#failAsSilent());
+    this.#absence = new AbsenceTimer(subscription, () => this.#failAsUnreachable());
     options.signal?.addEventListener("abort", this.#abort);
     subscription.add(this, options.token);
   }
@@ -71,11 +75,16 @@ export class Reader {
   }
 
   handleJoin() {
+    this.#hasJoined = true;
+    this.#absence.stop();
     this.#awaitPiece();
   }
 
   handleInterruption() {
+    const { silenceMs } = this.#options;
     this.#silence.stop();
+    // A short limit for a dead worker must not end an answer that a rejoin would continue, such as after a deploy.
+    this.#absence.start(this.#hasJoined ? Math.max(silenceMs, SILENCE_MS) : silenceMs);
   }
 
   /** A gap does not end the body, because the numbers of the pieces show whether one is missing. */
@@ -151,6 +160,12 @@ export class Reader {
     this.#fail("silent", why, "lost");
   }
 
+  #failAsUnreachable() {
+    const causes = "Wingbeat is down, the socket's URL is wrong, or a firewall or a Content-Security-Policy blocks it";
+    this.#fail("unreachable", `expected to join the topic, but the time is up: ${causes}`);
+    this.#subscription.reportUnreachable();
+  }
+
   /** @param {StreamError["code"]} code @param {string} why @param {string | null} [reason] */
   #fail(code, why, reason) {
     this.handleFailure(streamError(this.#subscription.topic, code, why, reason));
@@ -158,6 +173,7 @@ export class Reader {
 
   #release() {
     this.#silence.stop();
+    this.#absence.stop();
     this.#options.signal?.removeEventListener("abort", this.#abort);
     this.#subscription.remove(this);
   }

@@ -5,7 +5,7 @@
 /** Six times the interval of a worker's empty pieces. After this time, the server also counts an answer as lost. */
 export const SILENCE_MS = 60_000;
 /** The longest delay of `setTimeout`. A timer with a longer one fires at once. */
-const MAX_DELAY_MS = 2 ** 31 - 1;
+export const MAX_DELAY_MS = 2 ** 31 - 1;
 
 export class SilenceTimer {
   /** @type {ReturnType<typeof setTimeout> | undefined} */

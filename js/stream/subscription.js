@@ -15,7 +15,8 @@ import { Transcript } from "./transcript.js";
  * @property {"reader" | "watcher"} role
  * @property {() => void} update something has changed
  * @property {() => void} handleJoin the channel has joined, so the time until the next piece counts
- * @property {() => void} handleInterruption the channel has to rejoin, so that time does not count
+ * @property {() => void} handleInterruption the channel has to join or rejoin, so that time does not count
+ * @property {() => void} [handleUnreachable] a reader has given up waiting for the join
  * @property {() => void} handleGap
  * @property {() => void} handleLife a piece has shown that the current answer is alive
  * @property {(error: StreamError) => void} handleFailure
@@ -62,6 +63,11 @@ export class Subscription {
     return this.#missed === 0;
   }
 
+  /** Whether the application has disconnected the socket, which may be a logout. */
+  get isSocketStopped() {
+    return this.#channel?.member.join.isSocketStopped() ?? false;
+  }
+
   /** @param {Subscriber["role"]} role */
   has(role) {
     return [...this.#subscribers].some((subscriber) => subscriber.role === role);
@@ -74,7 +80,7 @@ export class Subscription {
     if (token) this.#token = token;
     this.#subscribers.add(subscriber);
     if (!this.#channel) return this.#join();
-    if (!this.#channel.isJoined()) return;
+    if (!this.#channel.isJoined()) return subscriber.handleInterruption();
     subscriber.handleJoin();
     if (this.#hasHistory) subscriber.update();
     else this.#reportNoHistory(subscriber);
@@ -91,7 +97,12 @@ export class Subscription {
     this.#leave();
   }
 
+  reportUnreachable() {
+    for (const subscriber of this.#subscribers) subscriber.handleUnreachable?.();
+  }
+
   #join() {
+    this.#handleInterruption();
     const params = this.#token ? (/** @type {[boolean?]} */ ...args) => joinParams(this.#token, args) : {};
     const channel = this.socket.channel(this.topic, params, { history: { last: WHOLE_HISTORY } });
     this.#channel = channel;

@@ -1,6 +1,7 @@
 // Tells a page when to load a chat from its backend, and whether to resume an answer.
 
 import { Loader } from "../wingbeat/loader.js";
+import { AbsenceTimer } from "./absence.js";
 import { Requests } from "./requests.js";
 import { SILENCE_MS, SilenceTimer } from "./silence.js";
 import { Subscription } from "./subscription.js";
@@ -23,6 +24,9 @@ import { checkToken } from "./token.js";
 
 /** @typedef {(answer: AnswerState | null, signal: AbortSignal) => unknown} Callback */
 
+/** A page may show nothing until the first call. The socket's fallback to long polling takes less time than this. */
+const FIRST_ABSENCE_MS = 10_000;
+
 /**
  * Reports the state of a topic's latest answer after joining, after a gap, and whenever the state changes.
  *
@@ -35,6 +39,9 @@ import { checkToken } from "./token.js";
  *   call is repeated with a growing delay of up to 30 seconds, unless the error has a 4xx status other than 408 or 429.
  * - The call is also repeated, with the same delays, if a `GET` through `resumableFetch` fails or returns 204 while the
  *   answer is running.
+ * - If the page can't reach Wingbeat, the callback receives `null`, so that the page still loads the stored chat. That
+ *   happens 10 seconds after the start, when a body fails with `unreachable`, and after each minute without the topic.
+ *   The time doesn't run while the page is hidden or offline, or after `socket.disconnect()`.
  * - If the topic has no history or the server rejects the join, the watcher logs an error to the console.
  * @param {Socket} socket
  * @param {string} topic
@@ -58,10 +65,12 @@ class Watcher {
   /** @type {string | undefined} identifies the state that the page has; `undefined` if a report is due in any state */
   #reported;
   #isSilent = false;
+  #isUnreachable = false;
   #subscription;
   #requests;
   #callback;
   #silence;
+  #absence;
   #loader;
 
   /** @param {Subscription} subscription @param {Requests} requests @param {Callback} callback @param {TopicToken} token */
@@ -77,6 +86,8 @@ class Watcher {
       this.#isSilent = true;
       this.update();
     });
+    this.#absence = new AbsenceTimer(subscription, () => this.handleUnreachable());
+    this.#absence.start(FIRST_ABSENCE_MS);
     requests.watchers.add(this);
     subscription.add(this, token);
   }
@@ -85,6 +96,7 @@ class Watcher {
     this.#requests.watchers.delete(this);
     this.#subscription.remove(this);
     this.#silence.stop();
+    this.#absence.stop();
     this.#loader.cancel();
   }
 
@@ -94,11 +106,23 @@ class Watcher {
   }
 
   handleJoin() {
+    this.#isUnreachable = false;
+    this.#absence.stop();
     this.#awaitPiece();
   }
 
   handleInterruption() {
     this.#silence.stop();
+    this.#absence.start(SILENCE_MS);
+  }
+
+  /** This repeats, because the page can't learn in another way that an answer has been stored. */
+  handleUnreachable() {
+    this.#isUnreachable = true;
+    this.#reported = undefined;
+    this.#absence.stop();
+    this.#absence.start(SILENCE_MS);
+    this.update();
   }
 
   handleGap() {
@@ -113,6 +137,8 @@ class Watcher {
   /** @param {StreamError} error */
   handleFailure(error) {
     console.error("wingbeat:", error);
+    this.#isUnreachable = false;
+    this.#absence.stop();
     this.update();
   }
 
@@ -139,8 +165,9 @@ class Watcher {
 
   #reportIfDue() {
     const subscription = this.#subscription;
-    if (!this.#requests.watchers.has(this) || !subscription.hasCaughtUp) return;
-    if (this.#requests.isPending || subscription.has("reader")) return;
+    if (!this.#requests.watchers.has(this) || this.#requests.isPending || subscription.has("reader")) return;
+    if (this.#isUnreachable && !subscription.isSocketStopped) return this.#report("unreachable", null);
+    if (!subscription.hasCaughtUp) return;
 
     const answer = subscription.isForgotten ? undefined : subscription.transcript.current;
     const isStopping = answer?.end === "stopped" && answer.attempt.progress === "writing" && !this.#isSilent;
@@ -151,7 +178,11 @@ class Watcher {
     if (answer) state = { answer: answer.id, attempt: answer.attempt.id, end: answer.end, reason: answer.reason };
     if (state && !state.end && this.#isSilent) state = { ...state, end: "failed", reason: "lost" };
     // A worker stores its text before its last piece, so that piece calls for a report even if the state stays the same.
-    const key = JSON.stringify([state, answer?.attempt.hasEnded]);
+    this.#report(JSON.stringify([state, answer?.attempt.hasEnded]), state);
+  }
+
+  /** @param {string} key @param {AnswerState | null} state */
+  #report(key, state) {
     if (key === this.#reported) return;
     this.#reported = key;
     // The resume of a running answer can still fail, so only an ended one resets the delay.

@@ -73,8 +73,8 @@ test("a body without text follows a retry", async () => {
   assert.deepEqual(result(answer), ["two", "whole"]);
 });
 
-test("a reload skips to the highest attempt in the history, even past an ending and other events", async () => {
-  for (const end of [undefined, "ok", "failed"]) {
+test("a reload skips to the highest attempt in the history, even past a failure and other events", async () => {
+  for (const end of [undefined, "failed"]) {
     const answer = await read(undefined, {}, ticketOf(A));
     await acceptJoin({ state: "new", at: "@0", missed: 5 });
     await broadcast(a(0, "one"), a(1, "one", { end }), { piece: "knight" });
@@ -89,10 +89,18 @@ test("a reload skips to the highest attempt in the history, even past an ending 
 test("a replay that a lost connection interrupts counts only once it is finished", async () => {
   const answer = await read(undefined, {}, ticketOf(A));
   await acceptJoin({ state: "new", at: "@0", missed: 2 });
-  await broadcast(a(0, "one", OK));
+  await broadcast(a(0, "one", { end: "failed" }));
   await reconnect();
   await replay("recovered", retry(0, "two", OK));
   assert.deepEqual(result(answer), ["two", "whole"]);
+});
+
+test("a reload gets the complete answer, whatever a later attempt has sent", async () => {
+  for (const end of [undefined, "ok", "failed", "stopped"]) {
+    const answer = await read(undefined, {}, ticketOf(A));
+    await replay("new", a(0, "one", OK), retry(0, "two"), retry(1, "two", { end }));
+    assert.deepEqual(result(answer), ["one", "whole"]);
+  }
 });
 
 test("a question that removes the rest of a replay from the history ends that replay", async () => {
