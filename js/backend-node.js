@@ -5,6 +5,7 @@ import { Buffer } from "node:buffer";
 import { createHmac } from "node:crypto";
 
 import { BaseApi } from "./backend/api.js";
+import { FetchTransport } from "./backend/fetch_transport.js";
 import { NodeTransport } from "./backend/node_transport.js";
 import { TOKEN_HEADER, tokenClaims, tokenSecret } from "./backend/token.js";
 
@@ -13,7 +14,9 @@ export { AnswerFailed, WingbeatError } from "./backend/error.js";
 export class Api extends BaseApi {
   /** @param {string | URL} url @param {string} key @param {import("./backend/api.js").ApiOptions} [options] */
   constructor(url, key, options) {
-    super(new NodeTransport(url, key), options);
+    // Next.js bundles this entry for Cloudflare, too, where a connection or a timer can't outlive its request.
+    const isCloudflare = globalThis.navigator?.userAgent === "Cloudflare-Workers";
+    super(isCloudflare ? new FetchTransport(url, key) : new NodeTransport(url, key), options);
   }
 }
 

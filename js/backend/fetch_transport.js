@@ -8,6 +8,7 @@ import { apiUrl, authorization, isSignal, MAX_RESPONSE_BYTES, responseOutcome } 
 export class FetchTransport {
   #base;
   #authorization;
+  #cacheOption = cacheOption();
 
   /** @param {string | URL} url @param {string} key */
   constructor(url, key) {
@@ -36,11 +37,19 @@ export class FetchTransport {
     if (body !== undefined) headers["content-type"] = "application/json";
     if (idempotencyKey !== undefined) headers["idempotency-key"] = idempotencyKey;
     const method = body === undefined ? "GET" : "POST";
-    // Some frameworks replace `fetch` with one that caches by default.
-    const options = /** @type {const} */ ({ redirect: "manual", cache: "no-store" });
+    const options = /** @type {const} */ ({ ...this.#cacheOption, redirect: "manual" });
     const response = await fetch(this.#base + route, { ...options, method, headers, body, signal });
     return responseOutcome(response.status, await readText(response), () => response.headers.get("retry-after"));
   }
+}
+
+/**
+ * Some frameworks replace `fetch` with one that caches by default. Cloudflare Workers reject the `cache` option if their
+ * compatibility date is before 2024-11-11, but ignore its equivalent in Next.js.
+ * @returns {RequestInit & { next?: { revalidate: 0 } }}
+ */
+function cacheOption() {
+  return "cache" in (globalThis.Request?.prototype ?? {}) ? { cache: "no-store" } : { next: { revalidate: 0 } };
 }
 
 /** Returns the body, or an empty string if it exceeds the size limit. @param {Response} response */
