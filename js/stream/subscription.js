@@ -2,7 +2,6 @@
 
 import { streamError } from "./error.js";
 import { parsePiece, startsAfresh } from "./piece.js";
-import { joinParams } from "./token.js";
 import { Transcript } from "./transcript.js";
 
 /** @import { Channel, Socket } from "../wingbeat.js" */
@@ -25,7 +24,7 @@ import { Transcript } from "./transcript.js";
 /** More messages than any history keeps for one topic. */
 const WHOLE_HISTORY = 2 ** 31 - 1;
 /** The reasons of rejected joins after which the client's next attempt may succeed. */
-const TEMPORARY_REASONS = ["not ready", "unavailable", "join timeout", "closed", "token_expired", "revoked"];
+const TEMPORARY_REASONS = ["not ready", "unavailable", "join timeout", "closed", "token_expired", "revoked", "params_error"];
 
 /** @type {WeakMap<Socket, Map<string, Subscription>>} by topic; a page may call `resumableFetch` in each render */
 const subscriptions = new WeakMap();
@@ -43,6 +42,8 @@ export class Subscription {
   #hasHistory = true;
   /** @type {TopicToken} the latest one that a subscriber has brought */
   #token;
+  /** Whether the application may have taken the latest token from its cache. */
+  #mayTokenBeCached = false;
 
   /** @param {Socket} socket @param {string} topic */
   static of(socket, topic) {
@@ -103,7 +104,7 @@ export class Subscription {
 
   #join() {
     this.#handleInterruption();
-    const params = this.#token ? (/** @type {[boolean?]} */ ...args) => joinParams(this.#token, args) : {};
+    const params = this.#token ? this.#joinParams.bind(this) : {};
     const channel = this.socket.channel(this.topic, params, { history: { last: WHOLE_HISTORY } });
     this.#channel = channel;
     /** @param {(payload: any) => void} handle */
@@ -122,6 +123,14 @@ export class Subscription {
       .join()
       .receive("ok", whileOpen(() => this.#handleJoin()))
       .receive("error", whileOpen((rejection) => this.#handleRejection(rejection)));
+  }
+
+  /** @param {[skipCache?: boolean]} args */
+  async #joinParams(...args) {
+    const given = this.#token;
+    this.#mayTokenBeCached = typeof given === "function" && !args[0];
+    const token = typeof given === "function" ? await /** @type {Function} */ (given)(...args) : given;
+    return token ? { token } : {};
   }
 
   #leave() {
@@ -198,8 +207,9 @@ export class Subscription {
   }
 
   /** After a temporary rejection, the channel rejoins automatically. @param {any} rejection */
-  #handleRejection({ reason, retry_after_ms }) {
+  #handleRejection({ reason, retry_after_ms, stale, right }) {
     if (retry_after_ms >= 0 || TEMPORARY_REASONS.includes(reason)) return;
+    if (this.#mayTokenBeCached && (stale || right === "join")) return;
     this.#fail(`the server has rejected the join: ${reason}`);
   }
 

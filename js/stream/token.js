@@ -11,9 +11,3 @@ export function checkToken(token) {
   if (token === undefined || token === null || typeof token === "string" || typeof token === "function") return;
   throw new TypeError(`expected a string or a function as token, got ${typeof token}`);
 }
-
-/** Returns the params of a join. @param {TopicToken} token @param {[skipCache?: boolean]} args */
-export async function joinParams(token, args) {
-  const value = typeof token === "function" ? await /** @type {Function} */ (token)(...args) : token;
-  return value ? { token: value } : {};
-}

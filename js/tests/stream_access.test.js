@@ -145,13 +145,30 @@ test("a reader uses the watcher's token, whichever of them comes first", async (
   }
 });
 
-test("an expired topic token is replaced by one that skips the cache", async () => {
-  const token = mock.fn((/** @type {boolean | undefined} */ skipCache) => (skipCache ? "fresh" : "cached"));
-  watch(quietSocket(), { token });
-  await settle();
-  await say("phx_reply", { status: "error", response: { reason: "token_expired", stale: "channel" } });
-  await elapse(5);
-  assert.equal(lastJoin()[4].token, "fresh");
+test("a rejected topic token is replaced once, by one that skips the cache", async () => {
+  const token = (/** @type {boolean | undefined} */ skipCache) => (skipCache ? "fresh" : "cached");
+  for (const kind of [{ stale: "token" }, { right: "join" }, { right: "join", stale: "token" }]) {
+    const answer = await read(quietSocket(), {}, { token });
+    const reject = () => say("phx_reply", { status: "error", response: { reason: "any text", ...kind } });
+    await settle();
+    await reject();
+    await elapse(5);
+    assert.deepEqual([lastJoin()[4].token, answer.outcome], ["fresh", "open"]);
+    await reject();
+    assert.equal(answer.outcome, "refused");
+  }
+});
+
+test("a token function that fails is called again, unless the backend has denied the token", async (t) => {
+  t.mock.method(console, "error", () => {});
+  for (const [status, outcome] of /** @type {const} */ ([[503, "whole"], [403, "refused"]])) {
+    const token = mock.fn(async () => "shared");
+    token.mock.mockImplementationOnce(() => Promise.reject(Object.assign(new Error("no token"), { status })));
+    const answer = await read(quietSocket(), {}, { ...ticketOf(A), token });
+    await elapse(5);
+    if (lastJoin()) await replay("new", a(0, "x", { end: "ok" }));
+    assert.equal(answer.outcome, outcome);
+  }
 });
 
 test("a token of another type is rejected at once", () => {
