@@ -13,4 +13,4 @@ vars(wingbeat)["AsyncApi"] = wingbeat.AsyncApi
 # pdoc only warns if it cannot resolve a name or a type.
 warnings.simplefilter("error", UserWarning)
 pdoc.render.configure(show_source=False)
-pdoc.pdoc("wingbeat", "wingbeat.client", "wingbeat.testing", output_directory=Path(sys.argv[1]))
+pdoc.pdoc("wingbeat", "wingbeat.ai_sdk", "wingbeat.client", "wingbeat.testing", output_directory=Path(sys.argv[1]))
