@@ -8,6 +8,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import threading
 from pathlib import Path
 
 if sys.version_info < (3, 11):  # noqa: UP036 (`python3` is older on many systems)
@@ -16,6 +17,7 @@ if sys.version_info < (3, 11):  # noqa: UP036 (`python3` is older on many system
 HERE = Path(__file__).resolve().parent
 PYTHON = HERE / ".venv" / ("Scripts/python.exe" if os.name == "nt" else "bin/python")
 RULES = ["--allow", "answer:{sub}:*", "--history", "answer:*"]
+is_stopping = threading.Event()
 
 
 def main() -> int:
@@ -66,7 +68,7 @@ def install(manifest: str, folder: str, *commands: list[str | Path]) -> None:
 def build_example(wingbeat: str) -> None:
     npm = find("npm")
     subprocess.run([wingbeat, "client", "--out", HERE / "vendor/wingbeat"], check=True, stdout=subprocess.DEVNULL)
-    if not (HERE / "vendor/wingbeat/wingbeat/send_queue.d.ts").exists():
+    if not (HERE / "vendor/wingbeat/ai-sdk.d.ts").exists():
         sys.exit(f"error: {wingbeat} is too old for this example; update it, or set WINGBEAT_BINARY")
     pip: list[str | Path] = [PYTHON, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
     install("requirements.txt", ".venv", [sys.executable, "-m", "venv", ".venv"], [*pip, "-r", "requirements.txt"])
@@ -85,8 +87,10 @@ def serve(wingbeat: str, port: int, wingbeat_port: int) -> int:
         try:
             url = read_url(server)
             env |= {"WINGBEAT_URL": url, "WINGBEAT_SOCKET_URL": f"{url.replace('http', 'ws', 1)}/socket"}
+            threading.Thread(target=report_end, args=[server], daemon=True).start()
             return run_backend(env, port)
         finally:
+            is_stopping.set()
             server.kill()
 
 
@@ -96,6 +100,12 @@ def read_url(server: subprocess.Popen[str]) -> str:
         if line.startswith("listening on "):
             return line.split()[2]
     sys.exit("error: Wingbeat has ended before it listened; if its port is in use, pass --wingbeat-port")
+
+
+def report_end(server: subprocess.Popen[str]) -> None:
+    status = server.wait()
+    if not is_stopping.is_set():
+        print(f"error: Wingbeat has ended with status {status}; answers reach only the asking tab", file=sys.stderr)
 
 
 def run_backend(env: dict[str, str], port: int) -> int:

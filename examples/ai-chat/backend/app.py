@@ -1,24 +1,22 @@
-"""The routes of a chat. `useChat` calls `/api/chat/{chat}/stream` by default."""
+"""The routes of a chat. The page's `useLiveChat` loads, asks and stops at `/api/chat/{chat}`."""
 
-import asyncio
-import logging
+from asyncio import to_thread
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
-from typing import Annotated
-from weakref import WeakValueDictionary
+from typing import Annotated, Any, Literal
 
 from fastapi import FastAPI, Request, Response
 from fastapi.exceptions import RequestValidationError
-from fastapi.responses import JSONResponse, PlainTextResponse
+from fastapi.responses import PlainTextResponse, StreamingResponse
 from fastapi.staticfiles import StaticFiles
 from pydantic import BaseModel, Field
 from starlette.middleware.body_limit import RequestBodyLimitMiddleware
-from wingbeat import Ticket, WingbeatError
+from wingbeat.ai_sdk import AsyncStoredChat, stored_chat
 
-from . import login, store, worker
-from .login import User
-from .worker import api
+from . import login, model, store
+from .login import User, api
 
 
 @asynccontextmanager
@@ -29,26 +27,43 @@ async def lifespan(_: FastAPI) -> AsyncIterator[None]:
 
 
 app = FastAPI(lifespan=lifespan)
-app.add_middleware(RequestBodyLimitMiddleware, max_body_size=100_000)
+# A decision about a tool comes with the whole answer that has asked for it.
+app.add_middleware(RequestBodyLimitMiddleware, max_body_size=1_000_000)
 app.include_router(login.router)
 
 Id = Annotated[str, Field(pattern=r"^[A-Za-z0-9_-]{1,64}$")]
-# Without these, two copies of a question that reach this process together would both call the model.
-locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
 
 
-class Question(BaseModel):
-    """Earlier messages come from the database, where a page cannot forge them."""
-
-    chat: Id
-    id: Id
+class Text(BaseModel):
+    type: Literal["text"]
     text: Annotated[str, Field(min_length=1, max_length=4000)]
 
 
-class Decision(BaseModel):
-    chat: Id
+class Question(BaseModel):
+    role: Literal["user"]
     id: Id
-    approved: bool
+    parts: Annotated[list[Text], Field(min_length=1, max_length=1)]
+
+
+class Decision(BaseModel):
+    """`stored_chat` takes only the decisions from this message."""
+
+    role: Literal["assistant"]
+    id: str
+    parts: list[dict[str, Any]]
+
+
+class Ask(BaseModel):
+    """The page sends only its last message. The others come from the database."""
+
+    seen: str | None
+    messages: Annotated[list[Question | Decision], Field(min_length=1, max_length=1)]
+
+
+def open_chat(user: str, chat: str) -> AsyncStoredChat:
+    load = partial(to_thread, store.load, user, chat)
+    save = partial(to_thread, store.save, user, chat)
+    return stored_chat(api, f"answer:{user}:{chat}", load=load, save=save)
 
 
 @app.get("/api/chats")
@@ -57,55 +72,25 @@ def chats(user: User) -> list[dict[str, str]]:
 
 
 @app.get("/api/chat/{chat}")
-def messages(user: User, chat: Id) -> list[dict[str, object]]:
-    """Returns the stored chat as the AI SDK's messages. The text of a running answer comes from its stream."""
-    found: list[dict[str, object]] = []
-    for turn in store.load_turns(user, chat):
-        answer = {"id": worker.message_id(turn), "parts": turn["parts"], "metadata": {"ending": turn["ending"]}}
-        found.append({"role": "user", "id": turn["id"], "parts": [{"type": "text", "text": turn["question"]}]})
-        found.append({"role": "assistant", **answer})
-    return found
+async def get(user: User, chat: Id) -> Response:
+    return StreamingResponse(*await open_chat(user, chat).get())
 
 
-@app.post("/api/chat", status_code=204)
-async def ask(user: User, question: Question) -> None:
-    topic = f"answer:{user}:{question.chat}"
-    async with locks.setdefault(topic, asyncio.Lock()):
-        is_answering = await api.find_answer(topic) is not None
-        turns = await asyncio.to_thread(store.add_question, user, question.chat, question.id, question.text, is_answering)
-        if turns:
-            worker.start(await api.begin_answer(topic), user, question.chat, turns)
+@app.post("/api/chat/{chat}")
+async def ask(user: User, chat: Id, body: Ask) -> Response:
+    if body.messages[0].role == "user":
+        await to_thread(store.count_question, user)
+    return StreamingResponse(*await open_chat(user, chat).ask(body.model_dump(), partial(model.generate, user, chat)))
 
 
-@app.post("/api/decision", status_code=202, response_model=None)
-async def decide(user: User, decision: Decision) -> Ticket:
-    turns = await asyncio.to_thread(store.add_decision, user, decision.chat, decision.id, decision.approved)
-    try:
-        ticket = await api.begin_answer(f"answer:{user}:{decision.chat}", continues=True)
-    except WingbeatError:
-        await asyncio.to_thread(store.undo_decision, user, decision.chat, turns[-1])
-        raise
-    worker.start(ticket, user, decision.chat, turns)
-    return ticket
+@app.delete("/api/chat/{chat}")
+async def stop(user: User, chat: Id, body: dict[str, Any]) -> Response:
+    return StreamingResponse(*await open_chat(user, chat).stop(body))
 
 
-@app.get("/api/chat/{chat}/stream")
-async def resume(user: User, chat: Id) -> Response:
-    ticket = await api.find_answer(f"answer:{user}:{chat}")
-    return JSONResponse(ticket, 202) if ticket else Response(status_code=204)
-
-
-@app.post("/api/chat/{chat}/stop", status_code=204)
-async def stop(user: User, chat: Id) -> None:
-    await api.stop_answer(f"answer:{user}:{chat}")
-
-
-@app.exception_handler(store.Rejected)
-def rejected(_: Request, error: store.Rejected) -> Response:
-    """The page retries after a 429, and shows the text of a 409 to the user."""
-    if isinstance(error, store.Busy):
-        return Response(status_code=429, headers={"retry-after": "1"})
-    return PlainTextResponse(str(error), 409)
+@app.exception_handler(store.LimitReached)
+def limited(_: Request, error: store.LimitReached) -> Response:
+    return PlainTextResponse(str(error), 429)
 
 
 @app.exception_handler(RequestValidationError)
@@ -113,12 +98,6 @@ def invalid(_: Request, error: RequestValidationError) -> Response:
     """The default handler quotes the input, and fails if that has half of an emoji."""
     first = error.errors()[0]
     return PlainTextResponse(f"{'.'.join(map(str, first['loc']))}: {first['msg']}", 422)
-
-
-@app.exception_handler(WingbeatError)
-def unavailable(_: Request, error: WingbeatError) -> Response:
-    logging.getLogger(__name__).error("a call to Wingbeat has failed: %s", error)
-    return Response(status_code=503)
 
 
 app.mount("/", StaticFiles(directory=Path(__file__).parent.parent / "page/dist", html=True))

@@ -2,19 +2,20 @@
 
 import asyncio
 import hashlib
+import logging
 import os
 import secrets
 from typing import Annotated, Literal
 
 from fastapi import APIRouter, Body, Cookie, Depends, Header, HTTPException, Response
-from wingbeat import sign_token
+from wingbeat import AsyncApi, WingbeatError, sign_token
 
 from . import model, store
-from .worker import api
 
 JWT_SECRET = os.environ["WINGBEAT_JWT_SECRET"]
 SOCKET_URL = os.environ["WINGBEAT_SOCKET_URL"]
 
+api = AsyncApi(os.environ["WINGBEAT_URL"], os.environ["WINGBEAT_API_KEY"])
 router = APIRouter(prefix="/api")
 Session = Annotated[str, Cookie(alias="ai_chat_session")]
 
@@ -67,7 +68,10 @@ async def log_out(user: User, session: Session) -> None:
 
     # In this order, the tabs that Wingbeat disconnects cannot get a new token.
     await asyncio.to_thread(end_session)
-    await api.revoke_session(user, session_id(session))
+    try:
+        await api.revoke_session(user, session_id(session))
+    except WingbeatError as error:
+        logging.getLogger(__name__).error("a session has ended, but its tokens work until they expire: %s", error)
 
 
 @router.post("/token")

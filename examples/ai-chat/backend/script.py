@@ -17,8 +17,8 @@ INTRODUCTION = """I am a scripted model, not an AI. I write slowly, to give you 
 
 4. Ask me to rename this chat. That tool needs your approval, which you can give in either tab.
 
-This works because the answer does not belong to your request. The backend sends it to a Wingbeat topic that has a \
-history, and each tab reads that topic from the beginning.
+This works because the answer does not belong to your request. The backend also sends it to a Wingbeat topic that \
+has a history, and each tab reads that topic from the beginning.
 
 To talk to a real model, set MODEL_URL, MODEL_NAME and MODEL_KEY, and start the example again."""
 
@@ -37,6 +37,6 @@ async def answer(message: ChatCompletionMessageParam) -> AsyncGenerator[Choice, 
     for word in text.split(" "):
         await asyncio.sleep(0.12)
         yield Choice.model_validate({"index": 0, "delta": {"content": f"{word} "}})
-    call = {"index": 0, "function": {"arguments": json.dumps({"title": "Four experiments"})}}
+    call = {"index": 0, "function": {"name": "rename_chat", "arguments": json.dumps({"title": "Four experiments"})}}
     delta = {"tool_calls": [call] if wants_tool else []}
     yield Choice.model_validate({"index": 0, "delta": delta, "finish_reason": "stop"})

@@ -1,77 +1,90 @@
-// One message, with its calls of the tool and a note on how it has ended.
+// The messages of a chat: a question that the user can edit, and an answer with its calls of the tool and its ending.
 
-import type { Ending, Message, Question } from "./useConversation";
+import type { UIDataTypes, UIMessage } from "ai";
+import { useState } from "react";
 
-const UNFINISHED = "This answer was not finished.";
+import { Field } from "./Field";
+
+type Ending = { end: string; reason: string | null } | null;
+export type Message = UIMessage<{ ending: Ending }, UIDataTypes, { rename_chat: { input: { title: string }; output: string } }>;
+type Actions = { decide: (decision: { id: string; approved: boolean }) => void; regenerate: () => void };
 
 /** By the reason of an ending. Those after `cancelled` come from `backend/model.py`. */
 const NOTES: Record<string, string> = {
   user: "You stopped this answer.",
   superseded: "A newer question replaced this answer.",
-  lost: "This answer was interrupted. Ask again.",
-  cancelled: "The server restarted during this answer. Ask again.",
+  lost: "This answer was interrupted.",
+  cancelled: "The server restarted during this answer.",
   busy: "The model is busy. Try again in a moment.",
+  "content-filter": "The model's content filter ended this answer. Edit your question.",
   context: "This chat is too long for the model. Start a new chat.",
   empty: "The model gave no answer. Try other words.",
-  filter: "The model's content filter ended this answer.",
   key: "The model's provider has denied this site access.",
   length: "This answer reached its maximum length.",
+  model: "The model or its provider has failed. Try again.",
   quota: "This site has used up its quota for the model.",
-  timeout: "The model stopped responding. Ask again.",
+  timeout: "The model took too long. Try again.",
+  tool: "The model asked for a tool that it can't use here.",
   unknown_model: "This site's model is not available.",
 };
 
-type Decide = (approval: string, approved: boolean) => void;
-/** `ending` is `null` if the answer has ended without a trace. `onDecide` is set while the user can approve a call. */
-type Props = { message: Message; ending?: Ending | null; onDecide?: Decide };
+export const textOf = (message: Message) => message.parts.map((part) => (part.type === "text" ? part.text : "")).join("");
 
-export function Bubble({ message, ending, onDecide }: Props) {
-  const hasNote = ending !== undefined && ending?.end !== "ok";
+export function Question({ message, canEdit, onEdit }: { message: Message; canEdit: boolean; onEdit: (text: string) => void }) {
+  const [edited, setEdited] = useState<string>();
+  function submit(text: string) {
+    onEdit(text);
+    setEdited(undefined);
+  }
+  if (edited !== undefined) {
+    return (
+      <article>
+        <Field label="New text" text={edited} onChange={setEdited} action="Replace" canSubmit={canEdit} onSubmit={submit}>
+          <button type="button" onClick={() => setEdited(undefined)}>Cancel</button>
+        </Field>
+        <p className="note">This removes all messages below.</p>
+      </article>
+    );
+  }
   return (
-    <article className={message.role}>
-      {message.parts.map((part, index) => (
-        // biome-ignore lint/suspicious/noArrayIndexKey: parts have no IDs, and keep their order.
-        <Part key={index} part={part} onDecide={onDecide} />
-      ))}
-      {hasNote && <p className="note">{NOTES[ending?.reason ?? ""] ?? UNFINISHED}</p>}
+    <article className="user">
+      <p className="text">{textOf(message)}</p>
+      <button type="button" disabled={!canEdit} onClick={() => setEdited(textOf(message))}>Edit</button>
     </article>
   );
 }
 
-/** A question that the stored chat does not have yet. `onEdit` moves a rejected one back to the field. */
-export function Outgoing({ question, chat, onEdit }: { question: Question; chat: string; onEdit: () => void }) {
-  let note = question.status === "sent" ? "Sent" : "Sending…";
-  if (question.status === "rejected") note = `Not sent. ${question.error?.status === 409 ? question.error.body : ""}`;
+/** `actions` is set for the chat's last answer, once that has ended. */
+export function Answer({ message, ending, actions }: { message: Message; ending?: Ending; actions?: Actions }) {
   return (
-    <div className={`user outgoing ${question.status}`}>
-      <p className="text">{question.message.text}</p>
-      <p className="note">
-        {note} {question.message.chat !== chat && <a href={`?chat=${question.message.chat}`}>In another chat</a>}
-        {question.status === "rejected" && <button type="button" onClick={onEdit}>Edit</button>}
-      </p>
-    </div>
+    <article className="assistant">
+      {message.parts.map((part, index) => (
+        // biome-ignore lint/suspicious/noArrayIndexKey: parts have no IDs, and keep their order.
+        <Part key={index} part={part} decide={actions?.decide} />
+      ))}
+      {ending && ending.end !== "ok" && <p className="note">{NOTES[ending.reason ?? ""] ?? "This answer was not finished."}</p>}
+      {actions && <button type="button" onClick={actions.regenerate}>Regenerate</button>}
+    </article>
   );
 }
 
-function Part({ part, onDecide }: { part: Message["parts"][number]; onDecide?: Decide }) {
-  if (part.type === "text") return <p className="text">{part.text}</p>;
+function Part({ part, decide }: { part: Message["parts"][number]; decide?: Actions["decide"] }) {
+  if (part.type === "text") return part.text && <p className="text">{part.text}</p>;
   if (part.type !== "tool-rename_chat") return null;
 
-  const title = `“${part.input?.title}”`;
-  let status = `Rename this chat to ${title}?`;
-  if (part.state === "output-available") status = `Renamed this chat to ${title}.`;
-  if (part.state === "output-denied") status = `Did not rename this chat to ${title}.`;
+  let status = "Rename this chat to";
+  // Until the backend has taken this tab's decision, that of another tab may win.
+  if (part.state === "approval-responded") status = part.approval.approved ? "Asking to rename this chat to" : "Asking not to rename this chat to";
+  if (part.state === "output-denied") status = "Did not rename this chat to";
+  if (part.state === "output-available") status = "Renamed this chat to";
+  if (part.state === "output-error") status = "May have renamed this chat to";
   return (
     <div className="tool">
-      <p>{status}</p>
-      {part.state === "approval-requested" && onDecide && (
+      <p>{status} “{part.input?.title}”{part.state === "approval-requested" ? "?" : "."}</p>
+      {part.state === "approval-requested" && decide && (
         <div>
-          <button type="button" onClick={() => onDecide(part.approval.id, false)}>
-            Deny
-          </button>
-          <button type="button" className="primary" onClick={() => onDecide(part.approval.id, true)}>
-            Approve
-          </button>
+          <button type="button" onClick={() => decide({ id: part.approval.id, approved: false })}>Deny</button>
+          <button type="button" className="primary" onClick={() => decide({ id: part.approval.id, approved: true })}>Approve</button>
         </div>
       )}
     </div>

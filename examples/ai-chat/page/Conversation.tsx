@@ -1,55 +1,41 @@
-import { type KeyboardEvent, type SubmitEvent, useEffect, useRef, useState } from "react";
-import { useConnectionState } from "wingbeat/react";
+import { lastAssistantMessageIsCompleteWithApprovalResponses as isDecided } from "ai";
+import { useEffect, useRef, useState } from "react";
+import { mutate } from "swr";
+import { useLiveChat } from "wingbeat/ai-sdk";
+import { useSocket } from "wingbeat/react";
 
-import { Bubble, Outgoing } from "./Bubble";
-import { post, RequestError } from "./backend";
-import { type ChatProps, type Message, type Question, useConversation } from "./useConversation";
+import { Answer, type Message, Question, textOf } from "./Bubble";
+import { RequestError, request } from "./backend";
+import { Field } from "./Field";
 
-const MAX_QUESTION_LENGTH = 4000;
-
-export function Conversation(props: ChatProps) {
-  const draftKey = `draft:${props.user}:${props.id}`;
-  const [draft, setDraft] = useState(sessionStorage.getItem(draftKey) ?? "");
-  useEffect(() => sessionStorage.setItem(draftKey, draft), [draftKey, draft]);
-  const [stopError, setStopError] = useState<Error>();
-  const chat = useConversation(props);
-  const isOnline = useConnectionState() === "open";
+export function Conversation({ user, id }: { user: string; id: string }) {
+  const socket = useSocket();
+  const topic = `answer:${user}:${id}`;
+  const chat = useLiveChat<Message>({ socket, topic, api: `/api/chat/${id}`, fetch: request, sendAutomaticallyWhen: isDecided });
+  const [draft, setDraft] = useState(sessionStorage.getItem(`draft:${id}`) ?? "");
+  useEffect(() => sessionStorage.setItem(`draft:${id}`, draft), [id, draft]);
   const scroller = useRef<HTMLDivElement>(null);
 
-  const question = draft.trim();
-  const excess = question.length - MAX_QUESTION_LENGTH;
-  const canSend = question !== "" && excess <= 0;
+  const { unsent } = chat;
   const last = chat.messages.at(-1);
-  // Other errors come from a stream, after which the page loads the stored answer or resumes the next one.
-  const error = (chat.isAnswering && stopError) || chat.error;
+  const isIdle = !chat.isLoading && !chat.isAnswering;
+  // biome-ignore lint/correctness/useExhaustiveDependencies: a new answer may add a chat, and a new part may rename it.
+  useEffect(() => void mutate("/api/chats"), [last?.id, last?.parts.length]);
 
-  function submit(event: SubmitEvent | KeyboardEvent) {
-    event.preventDefault();
-    if (!canSend) return;
-    chat.queue.current?.add({ chat: props.id, text: question });
+  function ask(text: string) {
+    chat.sendMessage({ text });
     setDraft("");
-    setStopError(undefined);
     scroller.current?.scrollTo({ top: 0 });
   }
 
-  function submitOnEnter(event: KeyboardEvent) {
-    if (event.key === "Enter" && !event.shiftKey && !event.nativeEvent.isComposing) submit(event);
-  }
-
-  function stop() {
-    setStopError(undefined);
-    post(`/api/chat/${props.id}/stop`).catch(setStopError);
-  }
-
-  function edit({ message }: Question) {
-    setDraft(`${message.text}\n${draft}`.trim());
-    chat.queue.current?.remove(message.id);
-  }
-
-  /** Only Wingbeat knows the ending of an answer whose worker has died, or has never started. */
-  function endingOf(message: Message) {
-    if (message.role === "user" || (message === last && chat.isAnswering)) return undefined;
-    return message.metadata?.ending ?? (message === last ? chat.answer : message.metadata?.ending);
+  function show(message: Message) {
+    if (message.role === "user") {
+      const edit = (text: string) => chat.sendMessage({ text, messageId: message.id });
+      return <Question key={message.id} message={message} canEdit={isIdle} onEdit={edit} />;
+    }
+    if (message !== last) return <Answer key={message.id} message={message} ending={message.metadata?.ending} />;
+    const actions = { decide: chat.addToolApprovalResponse, regenerate: () => chat.regenerate() };
+    return <Answer key={message.id} message={message} ending={chat.ending} actions={isIdle ? actions : undefined} />;
   }
 
   return (
@@ -57,43 +43,29 @@ export function Conversation(props: ChatProps) {
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: keyboard users must be able to scroll. */}
       <div ref={scroller} className="scroller" role="log" aria-label="Messages" aria-busy={chat.isAnswering} tabIndex={0}>
         <div className="messages">
-          {!last && !chat.outgoing[0] && <p className="welcome">Ask, then reload or open a second tab. The answer continues.</p>}
-          {chat.messages.map((message) => (
-            <Bubble
-              key={message.id}
-              message={message}
-              ending={endingOf(message)}
-              onDecide={message === last && !chat.isAnswering ? chat.decide : undefined}
-            />
-          ))}
-          {chat.isAnswering && <p className="writing">{isOnline ? "Writing…" : "Reconnecting…"}</p>}
-          {chat.outgoing.map((question) => (
-            <Outgoing key={question.message.id} question={question} chat={props.id} onEdit={() => edit(question)} />
-          ))}
+          {!last && <p className="welcome">{chat.isLoading ? "Loading…" : "Ask, then reload or open a second tab. The answer continues."}</p>}
+          {chat.messages.map(show)}
+          {chat.isAnswering && <p className="writing">Writing…</p>}
         </div>
       </div>
-      <p role="alert">
-        {excess > 0 && `This question is too long. Remove ${excess} of its ${question.length} characters. `}
-        {error instanceof RequestError && error.message}
-      </p>
-      <form onSubmit={submit}>
-        <textarea
-          aria-label="Question"
-          placeholder="Ask a question"
-          dir="auto"
-          rows={1}
-          value={draft}
-          onChange={(event) => setDraft(event.target.value)}
-          onKeyDown={submitOnEnter}
-        />
+      <div role="alert">
+        {chat.loadError && <p>The chat can't be loaded. Trying again…</p>}
+        {chat.error instanceof RequestError && (
+          <p>
+            {chat.error.message} <button type="button" onClick={() => chat.sendMessage()}>Retry</button>
+          </p>
+        )}
+        {unsent && (
+          <p>
+            Not sent, because the chat had changed: “{textOf(unsent)}”{" "}
+            <button type="button" disabled={!isIdle} onClick={() => chat.sendMessage({ parts: unsent.parts })}>Ask again</button>
+          </p>
+        )}
+      </div>
+      <Field label="Question" text={draft} onChange={setDraft} action="Send" canSubmit={isIdle} onSubmit={ask}>
         {/* Each button keeps its place, so that a double click on Send does not press Stop. */}
-        <button type="button" disabled={!chat.isAnswering} onClick={stop}>
-          Stop
-        </button>
-        <button type="submit" className="primary" disabled={!canSend}>
-          Send
-        </button>
-      </form>
+        <button type="button" disabled={!chat.isAnswering} onClick={chat.stop}>Stop</button>
+      </Field>
     </main>
   );
 }

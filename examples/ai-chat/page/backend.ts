@@ -8,26 +8,23 @@ let user = "";
 /** A request has failed. The message is for the user. */
 export class RequestError extends Error {}
 
-/** Has no time limit, because `SendQueue` sets its own. */
-export async function fetchAsUser(input: RequestInfo | URL, init: RequestInit = {}): Promise<Response> {
-  const headers = { "content-type": "application/json", "x-user": user };
-  const response = await fetch(input, { ...init, headers });
-  if (response.status === 401) location.reload();
-  return response;
-}
-
+/** The time limit ends with the response's head, because an answer can stream for minutes. */
 export async function request(input: RequestInfo | URL, init: RequestInit = {}): Promise<Response> {
-  const signal = AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...(init.signal ? [init.signal] : [])]);
-  const response = await fetchAsUser(input, { ...init, signal }).catch(() => {
-    init.signal?.throwIfAborted();
-    throw new RequestError("The server can't be reached. Check your connection.");
-  });
-  if (response.ok) return response;
-  throw new RequestError(response.status === 409 ? await response.text() : "Something went wrong. Try again.");
+  const timeout = new AbortController();
+  const timer = setTimeout(() => timeout.abort(), TIMEOUT_MS);
+  const signal = AbortSignal.any([timeout.signal, ...(init.signal ? [init.signal] : [])]);
+  const headers = { "content-type": "application/json", "x-user": user };
+  const response = await fetch(input, { ...init, headers, signal }).catch(() => init.signal?.throwIfAborted());
+  clearTimeout(timer);
+  if (!response) throw new RequestError("The server can't be reached. Check your connection.");
+  if (response.status === 401) location.reload();
+  // `useLiveChat` handles a 409, which says that another tab has changed the chat.
+  if (response.ok || response.status === 409) return response;
+  throw new RequestError(response.status === 429 ? await response.text() : `The server has failed with status ${response.status}.`);
 }
 
-export async function load<T>(path: string, signal?: AbortSignal): Promise<T> {
-  return (await request(path, { signal })).json();
+export async function load<T>(path: string): Promise<T> {
+  return (await request(path)).json();
 }
 
 export function post(path: string, body = {}): Promise<Response> {

@@ -2,13 +2,11 @@ import { generateId } from "ai";
 import { useState } from "react";
 import { createRoot } from "react-dom/client";
 import useSWR from "swr";
-import useSWRImmutable from "swr/immutable";
 import { cachedToken, Socket } from "wingbeat";
-import { SocketProvider, useSocket } from "wingbeat/react";
+import { SocketProvider } from "wingbeat/react";
 
 import { load, loadSession, post } from "./backend";
 import { Conversation } from "./Conversation";
-import type { Message } from "./useConversation";
 
 // The address names the chat, so that a reload or a second tab opens the same one.
 const named = new URLSearchParams(location.search).get("chat") ?? "";
@@ -18,6 +16,9 @@ history.replaceState(null, "", `?chat=${chatId}`);
 const root = createRoot(document.getElementById("app") as HTMLElement);
 const session = await loadSession(() => root.render(<p role="alert">The server can't be reached. Trying again…</p>));
 const { user } = session;
+// Each tab reloads when its session ends, and must not keep that user's drafts.
+if (sessionStorage.getItem("user") !== user) sessionStorage.clear();
+if (user) sessionStorage.setItem("user", user);
 root.render(
   <SocketProvider user={user} createSocket={createSocket}>
     {user ? <App user={user} /> : <Login />}
@@ -30,9 +31,7 @@ function createSocket() {
 }
 
 function App({ user }: { user: string }) {
-  const socket = useSocket();
   const { data: chats = [] } = useSWR<{ id: string; title: string }[]>("/api/chats", load);
-  const { data: stored, error } = useSWRImmutable<Message[], Error>(`/api/chat/${chatId}`, load);
   return (
     <>
       <header>
@@ -51,13 +50,7 @@ function App({ user }: { user: string }) {
           </a>
         ))}
       </nav>
-      {socket && stored ? (
-        <Conversation socket={socket} user={user} id={chatId} stored={stored} />
-      ) : (
-        <main>
-          <p className="welcome">{error ? "The chat can't be loaded. Trying again…" : "Loading…"}</p>
-        </main>
-      )}
+      <Conversation user={user} id={chatId} />
     </>
   );
 }
