@@ -60,6 +60,12 @@ export class AnswerCluster {
     return { ...this.secrets, ...addresses };
   }
 
+  /** Sends the pages' new connections to the nodes in turn. */
+  spreadPages() {
+    let count = 0;
+    this.forPages.target = () => this.nodes[count++ % this.nodes.length]?.port;
+  }
+
   async add() {
     const command = [variable("WINGBEAT_BINARY"), "serve", "--listen", await holdAddress(), ...this.#options];
     const node = new Node(command, { env: this.secrets, isQuiet: true });

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
 import { cp, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -28,7 +29,7 @@ async function start(t, clone, [port, wingbeatPort]) {
   return program.untilListening(/running on (\S+)/, INSTALL_PATIENCE);
 }
 
-test("one command starts the example in a clone, a signal stops it, and open tabs survive a restart", {
+test("one command starts the example in a clone, a signal stops it, open tabs survive a restart, and a dead Wingbeat is reported", {
   timeout: 2 * INSTALL_PATIENCE,
 }, async (t) => {
   const clone = await mkdtemp(join(tmpdir(), "wingbeat-clone-"));
@@ -49,7 +50,7 @@ test("one command starts the example in a clone, a signal stops it, and open tab
   process.kill(-first.child.pid, "SIGINT");
   assert.deepEqual(await first.exited, [0, null]);
   for (const port of ports) assert.equal(await isListening(port), false);
-  assert.doesNotMatch(first.output, /Traceback/);
+  assert.doesNotMatch(first.output, /Traceback|Wingbeat has ended/);
 
   const second = await start(t, clone, ports);
   assert.doesNotMatch(second.output, /Installing/);
@@ -58,6 +59,12 @@ test("one command starts the example in a clone, a signal stops it, and open tab
   await click(page, "Approve");
   await page.getByRole("link", { name: "Four experiments" }).waitFor();
   await page.getByText("If you reload now").waitFor();
+
+  const children = readFileSync(`/proc/${second.child.pid}/task/${second.child.pid}/children`, "utf8").trim().split(" ");
+  process.kill(Number(children.find((pid) => readFileSync(`/proc/${pid}/cmdline`, "utf8").includes("\0serve\0"))), "SIGKILL");
+  await second.untilPrints(/Wingbeat has ended/);
+  await click(page, "Log out");
+  await page.getByRole("button", { name: "Log in as Ann" }).waitFor();
   assert.equal(await second.stop("SIGTERM"), 0);
   for (const port of ports) assert.equal(await isListening(port), false);
   assert.equal(list(clone), files, "git must ignore all that the command writes");

@@ -12,7 +12,6 @@ import { Program } from "../kit/program.js";
 import { eventually } from "../kit/wait.js";
 import { AnswerCluster } from "./cluster.js";
 import { startModel } from "./model.js";
-import { exposeTimeLimits } from "./time_limits.js";
 
 /** @typedef {import("playwright-core").Page} Page */
 
@@ -29,17 +28,16 @@ export function buildExample() {
  * @param {import("node:test").TestContext} t
  * @param {object} [options]
  * @param {string} [options.history]
- * @param {(cluster: AnswerCluster) => Record<string, string>} [options.env] more variables for the backend
- * @param {string} [options.app] the application that uvicorn runs
- * @param {string} [options.cwd]
+ * @param {Record<string, string>} [options.env] more variables for the backend
+ * @param {string} [options.cwd] the folder of another version of the example
  */
-export async function startExample(t, { history, env: more, app = "backend.app:app", cwd = EXAMPLE } = {}) {
+export async function startExample(t, { history, env: more, cwd = EXAMPLE } = {}) {
   const cluster = await AnswerCluster.start(t, { history });
   const model = await startModel(t);
   const folder = await mkdtemp(join(tmpdir(), "wingbeat-ai-chat-"));
   const database = join(folder, "chats");
   const settings = { MODEL_URL: model.url, MODEL_NAME: "mock", MODEL_KEY: "model-key", MAX_ANSWERS_PER_MINUTE: "1000" };
-  const env = { ...process.env, ...cluster.env, ...settings, DATABASE: database, ...more?.(cluster) };
+  const env = { ...process.env, ...cluster.env, ...settings, DATABASE: database, ...more };
   /** @type {Program[]} */
   const backends = [];
   t.after(async () => {
@@ -47,10 +45,10 @@ export async function startExample(t, { history, env: more, app = "backend.app:a
     await rm(folder, { recursive: true });
   });
 
-  /** @param {number} [port] */
-  async function startBackend(port) {
-    const command = [PYTHON, "-m", "uvicorn", app, "--port", `${port ?? (await holdPort())}`];
-    const backend = new Program(command, { cwd, env, isQuiet: true });
+  /** @param {number} [port] @param {{isCurrent?: boolean}} [options] `isCurrent` ignores `cwd` */
+  async function startBackend(port, { isCurrent = false } = {}) {
+    const command = [PYTHON, "-m", "uvicorn", "backend.app:app", "--port", `${port ?? (await holdPort())}`];
+    const backend = new Program(command, { cwd: isCurrent ? EXAMPLE : cwd, env, isQuiet: true });
     backends.push(backend);
     return backend.untilListening(/Uvicorn running on (\S+)/);
   }
@@ -71,7 +69,6 @@ export async function openTab(browser, url) {
 /** Opens another tab with the same cookies. @param {import("playwright-core").BrowserContext} context @param {string} url */
 export async function openIn(context, url) {
   const page = await context.newPage();
-  await page.addInitScript(exposeTimeLimits);
   /** @type {Promise<void>} */
   const joined = new Promise((resolve) => {
     page.on("websocket", (socket) =>
@@ -108,7 +105,7 @@ export async function untilFinished(page, texts, notes = []) {
   await page.locator(".writing").waitFor({ state: "detached" });
   await eventually("the page shows the notes, and no error", async () => {
     assert.deepEqual(await page.locator(".note").allTextContents(), notes);
-    assert.equal(await page.getByRole("alert").textContent(), "");
+    assert.deepEqual(await page.getByRole("alert").allTextContents(), [""]);
     return true;
   });
   assert.deepEqual(await page.locator("article .text").allTextContents(), texts);
@@ -117,9 +114,8 @@ export async function untilFinished(page, texts, notes = []) {
 /** The notes under an answer that has not ended with `ok`, by the reason. */
 export const NOTES = {
   user: "You stopped this answer.",
-  lost: "This answer was interrupted. Ask again.",
-  cancelled: "The server restarted during this answer. Ask again.",
-  unknown: "This answer was not finished.",
+  lost: "This answer was interrupted.",
+  cancelled: "The server restarted during this answer.",
 };
 
 /** @param {Page} page @param {string} name */

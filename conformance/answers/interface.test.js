@@ -1,7 +1,6 @@
 // The page of examples/ai-chat in Chromium: its login, its input field, and requests that fail or hang.
 
 import assert from "node:assert/strict";
-import { EventEmitter, once } from "node:events";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 
@@ -17,7 +16,7 @@ buildExample();
 const browser = await chromiumForFile();
 
 async function opened(t, env = {}) {
-  const example = await startExample(t, { env: () => env });
+  const example = await startExample(t, { env });
   const page = await openTab(browser, example.backend.url);
   return { ...example, page, field: page.getByLabel("Question") };
 }
@@ -35,12 +34,17 @@ test("a logout reaches all tabs, and an old tab does not act for the next user",
   const { page, model, backend, cluster } = await opened(t);
   await untilFinished(page, await exchange(page, model, "Ann's secret"));
   const other = await openIn(page.context(), page.url());
+  for (const tab of [page, other]) await tab.getByLabel("Question").fill("Ann's draft");
   await click(page, "Log out");
-  await other.getByRole("button", { name: "Log in as Ann" }).waitFor();
+  for (const tab of [page, other]) {
+    await tab.getByRole("button", { name: "Log in as Ann" }).waitFor();
+    assert.equal(await tab.evaluate(() => sessionStorage.length), 0);
+  }
 
   // This tab cannot learn of the next logout.
   await click(other, "Log in as Ann");
   await other.getByRole("link", { name: "Ann's secret" }).waitFor();
+  await other.getByText("Ann's secret").nth(1).waitFor();
   await page.reload();
   cluster.forPages.silence();
   await click(page, "Log out");
@@ -51,111 +55,73 @@ test("a logout reaches all tabs, and an old tab does not act for the next user",
   const chats = await page.request.get(`${backend.url}/api/chats`, { headers: { "x-user": "bob" } });
   assert.deepEqual(await chats.json(), []);
   assert.doesNotMatch(await other.content(), /Ann's/);
-
-  await click(other, "Log out");
-  await click(other, "Log in as Ann");
-  await other.getByRole("log").getByText("Ann's question").waitFor();
 });
 
-test("a double click on Send does not stop the answer, and no question is lost or cut", options, async (t) => {
+test("a long question isn't sent, and a draft waits for the answer's end and survives a reload", options, async (t) => {
   const { page, field, model } = await opened(t);
   await field.fill("x".repeat(4003));
   await page.getByRole("alert").getByText("Remove 3 of its 4003 characters").waitFor();
   await field.press("Enter");
 
-  await page.context().setOffline(true);
   await ask(page, "Why?");
-  await page.getByText("Sending…").waitFor();
-  await page.context().setOffline(false);
   const first = await model.next();
   first.write(10);
   await untilShows(page, "Why?", first.text);
-
-  await field.fill("And then?");
-  const waiting = page.waitForResponse((response) => response.status() === 429);
-  await page.getByRole("button", { name: "Send" }).dblclick({ delay: 100 });
-  await waiting;
   await field.fill("A draft");
+  await field.press("Enter");
   await page.reload();
-  await page.locator(".outgoing", { hasText: "And then?" }).getByText("Sending…").waitFor();
   first.write(10);
   first.finish();
-  const second = await model.next();
-  second.write(10);
-  second.finish();
-  await untilFinished(page, ["Why?", first.text, "And then?", second.text]);
+  await untilFinished(page, ["Why?", first.text]);
   assert.equal(await field.inputValue(), "A draft");
 });
 
-test("a rejected question shows its reason, and joins the draft when the user edits it", options, async (t) => {
-  const { page, field, model } = await opened(t, { MAX_ANSWERS_PER_MINUTE: "0" });
+test("a rejected question stays on the page, with its reason", options, async (t) => {
+  const { page, model } = await opened(t, { MAX_ANSWERS_PER_MINUTE: "0" });
   model.respond = () => assert.fail("the model was called");
   await ask(page, "Why?");
-  await page.getByText("Not sent. You are asking too quickly.").waitFor();
-  await page.reload();
-  await field.fill("A draft");
-  await click(page, "Edit");
-  await untilFinished(page, []);
-  assert.equal(await field.inputValue(), "Why?\nA draft");
+  await page.getByRole("alert").getByText("You are asking too quickly.").waitFor();
+  await untilShows(page, "Why?");
 });
 
-test("an unsent question stays visible in another chat, and goes to its own", options, async (t) => {
+test("a decision that doesn't arrive can be retried", options, async (t) => {
   const { page, model } = await opened(t);
-  await page.route("**/api/chat", (route) => route.abort());
-  await ask(page, "Why?");
-  await page.getByRole("link", { name: "New chat" }).click();
-  await page.getByRole("link", { name: "In another chat" }).waitFor();
-  await page.unroute("**/api/chat");
-  const completion = await model.next();
-  completion.write(10);
-  await untilFinished(page, []);
-  await page.getByRole("link", { name: "Why?" }).click();
-  await untilShows(page, "Why?", completion.text);
-});
-
-test("a page whose connection was silently dropped says so, and catches up", options, async (t) => {
-  const { page, model, cluster } = await opened(t);
-  await page.clock.install();
-  await page.reload();
-  await ask(page, "Why?");
-  const completion = await model.next();
-  completion.write(10);
-  await untilShows(page, "Why?", completion.text);
-  cluster.forPages.silence();
-  completion.write(10);
-  completion.finish();
-  await eventually("the heartbeat times out", async () => {
-    await page.clock.fastForward(10_000);
-    return page.getByText("Reconnecting…").isVisible();
-  });
-  cluster.forPages.restore();
-  await untilFinished(page, ["Why?", completion.text]);
+  await ask(page, "Rename it.");
+  (await model.next()).rename("New");
+  await page.route("**/api/chat/*", (route) => (route.request().method() === "POST" ? route.fulfill({ status: 502 }) : route.fallback()));
+  await click(page, "Approve");
+  await page.getByRole("alert").getByText("status 502").waitFor();
+  await page.unroute("**/api/chat/*");
+  await click(page, "Retry");
+  await page.getByRole("link", { name: "New", exact: true }).waitFor();
 });
 
 test("the page recovers from requests that fail or hang", options, async (t) => {
   const { page, model } = await opened(t);
-  const hang = async (pattern, act) => {
-    const requests = new EventEmitter();
-    await page.route(pattern, () => requests.emit("request"), { times: 1 });
-    await Promise.all([once(requests, "request"), act()]);
-    await page.evaluate(() => globalThis.endRequests());
-  };
+  await page.clock.install();
   await page.route("**/api/session", (route) => route.fulfill({ status: 502 }), { times: 1 });
+  await page.route("**/api/chat/*", (route) => route.abort());
   await page.reload();
-  await page.getByText("Trying again…").waitFor();
+  await page.getByText("The server can't be reached. Trying again…").waitFor();
+  await page.getByText("The chat can't be loaded. Trying again…").waitFor();
+  await page.unroute("**/api/chat/*");
+  await untilFinished(page, []);
 
-  await hang("**/api/chat", () => ask(page, "Why?"));
-  const first = await model.next();
-  first.write(10);
-  first.finish();
-  await untilFinished(page, ["Why?", first.text]);
-
-  // The other tab asks, so this one needs the stored chat to show the question.
-  const other = await openIn(page.context(), page.url());
-  await hang(/api\/chat\/[\w-]+$/, () => ask(other, "Again?"));
+  const hangs = Promise.withResolvers();
+  await page.route("**/api/chat/*", (route) => (route.request().method() === "POST" ? hangs.resolve() : route.fallback()));
+  await ask(page, "Why?");
+  await hangs.promise;
+  await page.clock.fastForward(30_000);
+  await page.getByRole("button", { name: "Retry" }).waitFor();
+  await page.unroute("**/api/chat/*");
+  await click(page, "Retry");
   const completion = await model.next();
   completion.write(10);
-  await untilShows(page, "Why?", first.text, "Again?", completion.text);
+  // The limit doesn't apply to a response that has begun.
+  await untilShows(page, "Why?", completion.text);
+  await page.clock.fastForward(30_000);
+  completion.finish();
+  await untilFinished(page, ["Why?", completion.text]);
 });
 
 test("asking scrolls to the end of the chat", options, async (t) => {

@@ -47,9 +47,9 @@ export class Completion {
   }
 
   /** Calls the tool that renames the chat, and finishes. @param {string} title */
-  rename(title) {
+  rename(title, id = "call", name = "rename_chat") {
     const [start, rest] = ['{"title":', `${JSON.stringify(title)}}`];
-    this.sendDelta({ tool_calls: [{ index: 0, id: "call", type: "function", function: { name: "rename_chat", arguments: start } }] });
+    this.sendDelta({ tool_calls: [{ index: 0, id, type: "function", function: { name, arguments: start } }] });
     this.sendDelta({ tool_calls: [{ index: 0, function: { arguments: rest } }] });
     this.finish("tool_calls");
   }
@@ -73,10 +73,10 @@ export class Completion {
     this.#response.end();
   }
 
-  /** A client that retries does so at once. @param {number} status @param {string} message @param {string} [code] */
-  reject(status, message, code) {
+  /** By default, a client that retries does so at once. @param {number} status @param {string} message @param {string} [code] */
+  reject(status, message, code, retryAfterMs = 1) {
     this.#response
-      .writeHead(status, { "content-type": "application/json", "retry-after-ms": "1" })
+      .writeHead(status, { "content-type": "application/json", "retry-after-ms": `${retryAfterMs}` })
       .end(JSON.stringify({ error: { message, code } }));
   }
 

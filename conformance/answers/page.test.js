@@ -1,12 +1,13 @@
-// The page of examples/ai-chat in Chromium. The backend returns no text of a running answer, so whatever a page shows
-// before the model finishes has come through Wingbeat.
+// The page of examples/ai-chat in Chromium. A reloaded page gets no text of a running answer from the backend, so whatever
+// it shows before the model finishes has come through Wingbeat.
 
 import assert from "node:assert/strict";
+import { DatabaseSync } from "node:sqlite";
 import { test } from "node:test";
 
 import { chromiumForFile } from "../kit/chromium.js";
 import { skipWithout } from "../kit/installed.js";
-import { eventually, limit } from "../kit/wait.js";
+import { limit } from "../kit/wait.js";
 import { ask, buildExample, click, NOTES, openTab, startExample, untilFinished, untilShows } from "./example.js";
 
 const options = { ...limit, skip: skipWithout("redis-server") };
@@ -22,6 +23,12 @@ async function midAnswer(t, settings) {
   const completion = await example.model.next();
   await writeTo([page], completion, 100);
   return { ...example, page, completion };
+}
+
+/** Moves the deadline of the running answer into the past. */
+function passDeadline(database) {
+  using db = new DatabaseSync(database, { timeout: 30_000 });
+  db.exec("UPDATE chats SET messages = json_set(messages, '$[#-1].metadata.deadline', 1)");
 }
 
 async function writeTo(pages, completion, words) {
@@ -109,57 +116,65 @@ test("Stop closes the model's request and keeps the text, even before the first 
   for (const tab of [page, other]) await untilFinished(tab, ["Why?", completion.text, "Again?"], [NOTES.user, NOTES.user]);
 });
 
-test("all tabs show a Stop at once, even if the worker never responds", options, async (t) => {
-  const { page, backend, completion, startBackend } = await midAnswer(t);
+test("after its backend is killed, an answer can be stopped, and the tabs keep the text that they have shown", options, async (t) => {
+  const { page, backend, completion, startBackend, model, database } = await midAnswer(t);
   const other = await openTab(browser, page.url().replace(backend.url, (await startBackend()).url));
   await untilShows(other, "Why?", completion.text);
   await backend.stop("SIGKILL");
+  await startBackend(backend.port);
   await click(other, "Stop");
   for (const tab of [page, other]) await untilFinished(tab, ["Why?", completion.text], [NOTES.user]);
-});
 
-test("a question from the middle of a deploy is answered, and the cut answer keeps its note", options, async (t) => {
-  const { page, backend, completion, startBackend, model } = await midAnswer(t);
-  await page.route("**/api/chat/*", (route) => route.abort());
-  await backend.stop("SIGTERM");
-  await ask(page, "Again?");
-  await page.getByText(NOTES.cancelled).waitFor();
-  await startBackend(backend.port);
-  const next = await model.next();
-  next.write(10);
-  await page.getByText("Sent", { exact: true }).waitFor();
-  await page.unroute("**/api/chat/*");
-  await untilShows(page, "Why?", completion.text, "Again?", next.text);
-  assert.deepEqual(await page.locator(".note").allTextContents(), [NOTES.cancelled]);
-});
-
-test("a killed worker is lost, and the chat takes a question when the backend is back", options, async (t) => {
-  const { page, backend, startBackend, model } = await midAnswer(t);
-  await backend.stop("SIGKILL");
-  await eventually("the answer is lost", async () => {
-    await page.evaluate(() => globalThis.endSilence());
-    return page.getByText(NOTES.lost).isVisible();
-  });
-
-  await startBackend(backend.port);
-  // The test has skipped a minute only in the page, so the server still counts the answer as running.
-  const chat = new URL(page.url()).searchParams.get("chat");
-  await page.request.post(`${backend.url}/api/chat/${chat}/stop`, { headers: { "x-user": "ann" } });
-  await ask(page, "Again?");
+  passDeadline(database);
+  await ask(other, "Again?");
   const next = await model.next();
   next.write(10);
   next.finish();
-  await untilFinished(page, ["Why?", "Again?", next.text], [NOTES.unknown]);
+  for (const tab of [page, other]) {
+    await untilShows(tab, "Why?", completion.text, "Again?", next.text);
+    await tab.getByRole("button", { name: "Regenerate" }).waitFor();
+    await untilShows(tab, "Why?", completion.text, "Again?", next.text);
+  }
 });
 
-test("a backend that shuts down stores its answer as unfinished", options, async (t) => {
-  const { page, backend, startBackend, completion } = await midAnswer(t);
-  await backend.stop("SIGTERM");
-  await page.getByText(NOTES.cancelled).waitFor();
+test("after its backend is killed, an answer is lost, but its tool's result stays on the page and in the prompt", options, async (t) => {
+  const { page, backend, completion, startBackend, model, database } = await midAnswer(t);
+  completion.rename("New title");
+  await click(page, "Approve");
+  const rest = await model.next();
+  rest.write(10);
+  await untilShows(page, "Why?", completion.text, rest.text);
+  await backend.stop("SIGKILL");
   await startBackend(backend.port);
+  passDeadline(database);
+  await untilFinished(page, ["Why?", completion.text, rest.text], [NOTES.lost]);
+  await page.getByText("Renamed this chat to “New title”.").waitFor();
+  await page.reload();
+  await untilFinished(page, ["Why?", completion.text], [NOTES.lost]);
+  await page.getByText("Renamed this chat to “New title”.").waitFor();
+
+  await ask(page, "Again?");
+  const { messages } = (await model.next()).body;
+  assert.equal(messages.find(({ role }) => role === "tool").content, "The chat was renamed.");
+});
+
+test("a backend that shuts down stores its answer as unfinished, and a question that it has missed can be retried", options, async (t) => {
+  const { page, backend, startBackend, completion, model } = await midAnswer(t);
+  await backend.stop("SIGTERM");
+  const restarted = await startBackend(backend.port);
   await untilFinished(page, ["Why?", completion.text], [NOTES.cancelled]);
   await page.reload();
   await untilFinished(page, ["Why?", completion.text], [NOTES.cancelled]);
+
+  await restarted.stop("SIGTERM");
+  await ask(page, "Again?");
+  await page.getByRole("alert").getByText("The server can't be reached").waitFor();
+  await startBackend(backend.port);
+  await click(page, "Retry");
+  const next = await model.next();
+  next.write(10);
+  next.finish();
+  await untilFinished(page, ["Why?", completion.text, "Again?", next.text], [NOTES.cancelled]);
 });
 
 test("without a history, the console names the option, and the page shows the stored answer", options, async (t) => {
@@ -173,35 +188,21 @@ test("without a history, the console names the option, and the page shows the st
   await untilFinished(page, ["Why?", completion.text]);
 });
 
-test("while Wingbeat is down, the page shows the stored chat and keeps a new question", options, async (t) => {
+test("while Wingbeat is down, the user can ask, read, stop and reload", options, async (t) => {
   const { cluster, page, completion, model } = await midAnswer(t);
+  while (cluster.nodes.length > 0) await cluster.stopFirst("SIGKILL");
   await finishIn([page], completion);
-  await cluster.stopFirst("SIGKILL");
-  await cluster.stopFirst("SIGKILL");
   await page.reload();
   await untilFinished(page, ["Why?", completion.text]);
+
   await ask(page, "Again?");
-  await page.locator(".retrying").getByText("Sending…").waitFor();
-
-  await cluster.add();
   const next = await model.next();
   next.write(10);
-  next.finish();
-  await untilFinished(page, ["Why?", completion.text, "Again?", next.text]);
-});
-
-test("a denied tool does not run, and the model learns that", options, async (t) => {
-  const { page, completion, model } = await midAnswer(t);
-  completion.rename("New title");
-  await click(page, "Deny");
-  const next = await model.next();
-  assert.deepEqual(next.body.messages.map(({ role }) => role), ["user", "assistant", "tool"]);
-  assert.match(next.body.messages[2].content, /did not approve/);
-  next.write(10);
-  next.finish();
-  await untilFinished(page, ["Why?", completion.text, next.text]);
-  await page.getByText("Did not rename this chat").waitFor();
-  await page.getByRole("link", { name: "Why?" }).waitFor();
+  const texts = ["Why?", completion.text, "Again?", next.text];
+  await untilShows(page, ...texts);
+  await click(page, "Stop");
+  await next.closed;
+  await untilFinished(page, texts, [NOTES.user]);
 });
 
 test("each failure of the model has a note of its own, and its details stay in the log", options, async (t) => {
@@ -212,10 +213,12 @@ test("each failure of the model has a note of its own, and its details stay in t
     [/not available/, (completion) => completion.reject(404, "secret detail")],
     [/too long for the model/, (completion) => completion.reject(400, "secret detail", "context_length_exceeded")],
     [/used up its quota/, (completion) => completion.reject(429, "secret detail", "insufficient_quota")],
-    [/is busy/, (completion) => completion.reject(429, "secret detail")],
+    [/is busy/, (completion) => completion.reject(429, "secret detail", undefined, 59_000)],
+    [/provider has failed/, (completion) => completion.reject(500, "secret detail")],
+    [/a tool that it can't use/, (completion) => completion.rename("New", "call", "delete_chat")],
     [/maximum length/, (completion) => [completion.write(5), completion.finish("length")]],
     [/content filter/, (completion) => [completion.write(5), completion.finish("content_filter")]],
-    [/not finished/, (completion) => [completion.write(5), completion.breakOff()]],
+    [/provider has failed/, (completion) => [completion.write(5), completion.breakOff()]],
     [/gave no answer/, (completion) => completion.finish()],
   ];
   const notes = page.locator(".note");
@@ -227,6 +230,7 @@ test("each failure of the model has a note of its own, and its details stay in t
   const shown = [await page.locator("article .text").allTextContents(), await notes.allTextContents()];
   await page.reload();
   await untilFinished(page, ...shown);
+  assert.equal(await page.locator(".tool").count(), 0);
   await backend.untilPrints(/secret detail/);
   assert.doesNotMatch(await page.content(), /secret detail/);
 });

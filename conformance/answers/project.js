@@ -1,4 +1,4 @@
-// Runs the page and the Node backend of the manual, or of an earlier release's manual, as a user's project.
+// Runs the listings of the manual, or of an earlier release's manual, as a user's project.
 
 import { execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
@@ -6,25 +6,37 @@ import { once } from "node:events";
 import { mkdtemp, rm, symlink, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { json } from "node:stream/consumers";
+import { delimiter, join } from "node:path";
+import { text } from "node:stream/consumers";
+import { pipeline } from "node:stream/promises";
 import { after } from "node:test";
 import { build } from "rolldown";
 
 import { signToken } from "../../js/backend-node.js";
-import { variable } from "../kit/program.js";
+import { holdPort } from "../kit/port.js";
+import { Program, variable } from "../kit/program.js";
+import { PYTHON } from "./example.js";
 
-/** The part of a page that the manual leaves to the reader. */
-const MAIN = `
-  import { StrictMode } from "react";
-  import { createRoot } from "react-dom/client";
+/** @import { TestContext } from "node:test" */
+/** @import { AnswerCluster } from "./cluster.js" */
+/** @typedef {(request: Request) => Response | Promise<Response>} Backend */
+
+/** The start of each page. It defines `socket`, which is Ann's. */
+export const CONNECT = `
   import { Socket } from "wingbeat";
-  import { Chat } from "./Chat.jsx";
 
-  const { url, token, messages } = await (await fetch("/session")).json();
+  const { url, token } = await (await fetch("/session")).json();
   const socket = new Socket(url, { authToken: token });
   socket.connect();
-  const chat = <Chat socket={socket} user="ann" id="one" storedMessages={messages} />;
+`;
+
+/** The part of a React page that the manual leaves to the reader. @param {string} [props] more props, as JSX */
+export const renderChat = (props = "") => `${CONNECT}
+  import { StrictMode } from "react";
+  import { createRoot } from "react-dom/client";
+  import { Chat } from "./Chat.jsx";
+
+  const chat = <Chat socket={socket} user="ann" id="one" ${props} />;
   createRoot(document.querySelector("div")).render(<StrictMode>{chat}</StrictMode>);
 `;
 
@@ -32,65 +44,91 @@ const MAIN = `
 export const SDK_6 = { ai: "ai6", "@ai-sdk/react": "ai6-react" };
 
 /**
- * Writes a project with the manual's files. It has the package `wingbeat`, and finds the others in the folder above.
- * @param {{language: string, file: string, code: string}[]} blocks
+ * Writes a project, whose page is `main.jsx`. It has the package `wingbeat`, and finds the others in the folder above.
+ * @param {Record<string, string>} files
  */
-export async function writeProject(blocks) {
+export async function writeProject(files) {
   const folder = await mkdtemp(join(tmpdir(), "wingbeat-answers-"));
   after(() => rm(folder, { recursive: true }));
   const project = join(folder, "project");
   await symlink(join(import.meta.dirname, "node_modules"), join(folder, "node_modules"));
   execFileSync(variable("WINGBEAT_BINARY"), ["client", "--out", join(project, "node_modules/wingbeat")]);
-  /** @type {Record<string, string>} */
-  const files = { "package.json": '{"type": "module"}', "main.jsx": MAIN };
-  for (const { language, file, code } of blocks) if (language.startsWith("js")) files[file] = code;
-  for (const [name, code] of Object.entries(files)) await writeFile(join(project, name), code);
+  for (const [name, code] of Object.entries({ "package.json": '{"type": "module"}', ...files })) await writeFile(join(project, name), code);
   return project;
 }
 
 /**
- * Serves the project's page and its routes for the user Ann.
- * @param {import("node:test").TestContext} t
+ * Imports a new instance of a module, which sees these variables while it loads.
+ * @param {string} path
+ * @param {Record<string, string>} env
+ */
+export async function importWith(path, env) {
+  Object.assign(process.env, env);
+  try {
+    return await import(`${path}?${randomUUID()}`);
+  } finally {
+    for (const name of Object.keys(env)) delete process.env[name];
+  }
+}
+
+/**
+ * Returns the variables of a listing's backend: the cluster, a mock model, and a new database.
  * @param {string} project
- * @param {import("./cluster.js").AnswerCluster} cluster
- * @param {{model: unknown, tools?: unknown, toolApproval?: unknown}} settings the backend's `ask` gets these
+ * @param {AnswerCluster} cluster
+ * @param {{url: string}} model
+ */
+export function environmentOf(project, cluster, model) {
+  const python = { PYTHONPATH: [project, import.meta.dirname].join(delimiter), PYTHONDONTWRITEBYTECODE: "1" };
+  return { ...cluster.env, ...python, OPENAI_BASE_URL: model.url, OPENAI_API_KEY: "none", DATABASE: join(project, randomUUID()) };
+}
+
+/**
+ * Starts a process that serves an application, with the Python packages of the example.
+ * @param {TestContext} t
+ * @param {string[]} application the arguments that name it for uvicorn
+ * @param {Record<string, string>} env
+ */
+export async function startServer(t, application, env) {
+  const command = [PYTHON, "-m", "uvicorn", ...application, "--port", `${await holdPort()}`];
+  return new Program(command, { t, env: { ...process.env, ...env }, isQuiet: true }).untilListening(/Uvicorn running on (\S+)/);
+}
+
+/** Returns a backend that passes its requests on. @param {string} url @returns {Backend} */
+export const forwardTo = (url) => (request) => fetch(new Request(url + new URL(request.url).pathname, request));
+
+/**
+ * Serves the project's page, and passes the requests for `/api` to a backend. Returns the page's URL.
+ * @param {TestContext} t
+ * @param {string} project
+ * @param {AnswerCluster} cluster
+ * @param {Backend} backend
  * @param {Record<string, string>} [alias] the packages that replace those which the page imports
  */
-export async function serveProject(t, project, cluster, settings, alias = {}) {
-  const { WINGBEAT_URL, WINGBEAT_API_KEY, WINGBEAT_JWT_SECRET, WINGBEAT_SOCKET_URL } = cluster.env;
-  Object.assign(process.env, { WINGBEAT_URL, WINGBEAT_API_KEY });
-  const answers = await import(`${join(project, "answers.js")}?${randomUUID()}`);
-  for (const name of ["WINGBEAT_URL", "WINGBEAT_API_KEY"]) delete process.env[name];
+export async function servePage(t, project, cluster, backend, alias = {}) {
   const { output } = await build({ input: join(project, "main.jsx"), resolve: { alias }, write: false, logLevel: "silent" });
-  const token = await signToken(WINGBEAT_JWT_SECRET, "ann");
-
-  /** @type {Map<string, any>} by ID */
-  const stored = new Map();
-  const save = (/** @type {any[]} */ messages) => {
-    for (const message of messages) stored.set(message.id, structuredClone(message));
+  const session = { url: cluster.env.WINGBEAT_SOCKET_URL, token: await signToken(cluster.env.WINGBEAT_JWT_SECRET, "ann") };
+  /** @type {Record<string, [type: string, body: string]>} */
+  const files = {
+    "/": ["text/html", '<link rel="icon" href="data:,"><div></div><script type="module" src="main.js"></script>'],
+    "/main.js": ["text/javascript", output[0].code],
+    "/session": ["application/json", JSON.stringify(session)],
   };
-  const load = () => structuredClone([...stored.values()]);
-  const file = (/** @type {string} */ text, /** @type {string} */ type) => () =>
-    new Response(text, { headers: { "content-type": `${type}; charset=utf-8` } });
-  /** @type {Record<string, (request: import("node:http").IncomingMessage) => Response | Promise<Response>>} */
-  const routes = {
-    "/": file('<div></div><script type="module" src="main.js"></script>', "text/html"),
-    "/main.js": file(output[0].code, "text/javascript"),
-    "/session": () => Response.json({ url: WINGBEAT_SOCKET_URL, token, messages: [...stored.values()] }),
-    "/api/chat": async (request) => {
-      const { messages } = /** @type {any} */ (await json(request));
-      return answers.ask("ann", "one", { ...settings, messages, message: messages.at(-1), load, save });
-    },
-    "/api/chat/one": () => Response.json(load()),
-    "/api/chat/one/stream": () => answers.resume("ann", "one"),
-    "/api/chat/one/stop": () => answers.stop("ann", "one"),
-  };
-  const server = createServer(async (request, response) => {
-    const result = (await routes[request.url ?? ""]?.(request)) ?? new Response(null, { status: 404 });
-    response.writeHead(result.status, Object.fromEntries(result.headers)).end(await result.text());
+  const server = createServer(async (incoming, outgoing) => {
+    const { url = "", method } = incoming;
+    const file = files[url];
+    if (file) return void outgoing.writeHead(200, { "content-type": `${file[0]}; charset=utf-8` }).end(file[1]);
+    try {
+      const init = { method, headers: { "content-type": "application/json" }, body: (await text(incoming)) || undefined };
+      const response = await backend(new Request(`http://127.0.0.1${url}`, init));
+      outgoing.writeHead(response.status, Object.fromEntries(response.headers));
+      await pipeline(response.body ?? [], outgoing);
+    } catch (error) {
+      // A page that reloads or closes cuts its requests short.
+      if (!outgoing.destroyed) t.diagnostic(`${method} ${url}: ${error}`);
+      outgoing.destroy();
+    }
   });
   t.after(() => server.close().closeAllConnections());
   await once(server.listen(0, "127.0.0.1"), "listening");
-  const { port } = /** @type {import("node:net").AddressInfo} */ (server.address());
-  return { url: `http://127.0.0.1:${port}`, answers, stored };
+  return `http://127.0.0.1:${/** @type {import("node:net").AddressInfo} */ (server.address()).port}`;
 }

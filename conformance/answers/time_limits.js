@@ -1,15 +1,10 @@
-// Lets a test end a page's long time limits on demand, while all other timers run as usual.
+// Lets a test end a reader's long wait for a piece on demand, while all other timers run as usual.
 
-/**
- * Defines two global functions: `endSilence` ends each wait for a piece, and `endRequests` ends each
- * `AbortSignal.timeout`. A browser gets this function as text, so it uses nothing from its module.
- */
+/** Defines the global function `endSilence`, which ends each such wait. */
 export function exposeTimeLimits() {
   const { setTimeout, clearTimeout } = globalThis;
   /** @type {Map<unknown, () => void>} */
   const waits = new Map();
-  /** @type {AbortController[]} */
-  const requests = [];
   Object.assign(globalThis, {
     setTimeout(/** @type {() => void} */ callback, /** @type {number} */ ms, /** @type {[]} */ ...args) {
       const timer = setTimeout(callback, ms, ...args);
@@ -26,13 +21,5 @@ export function exposeTimeLimits() {
         callback();
       }
     },
-    endRequests() {
-      for (const request of requests.splice(0)) request.abort(new DOMException("timed out", "TimeoutError"));
-    },
   });
-  AbortSignal.timeout = () => {
-    const request = new AbortController();
-    requests.push(request);
-    return request.signal;
-  };
 }
