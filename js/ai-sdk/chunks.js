@@ -71,7 +71,7 @@ export function isApprovedResult(message, { type, toolCallId, preliminary }) {
 export function reasonOf(chunks, { code, status }) {
   if (chunks.some(({ type }) => type === "abort")) return "timeout";
   if (chunks.some(({ type }) => type === "error")) return REASONS.get(code) ?? REASONS.get(status) ?? "model";
-  const finish = chunks.findLast(({ type }) => type === "finish");
+  const finish = chunks.filter(({ type }) => type === "finish").at(-1);
   if (!finish) return "model";
   const finishReason = finish.finishReason ?? "stop";
   if (finishReason === "length" || finishReason === "content-filter") return finishReason;

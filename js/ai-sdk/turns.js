@@ -32,8 +32,8 @@ const LOST = { end: "failed", reason: "lost" };
 export function latestOf(messages) {
   const last = messages.at(-1);
   // A question's metadata comes from the page.
-  const metadata = last?.role === "assistant" ? last.metadata : undefined;
-  return { answer: metadata?.answer ?? null, ending: metadata?.ending ?? null };
+  if (last?.role !== "assistant" || last.metadata?.ending === undefined) return { answer: null, ending: null };
+  return { answer: last.metadata.answer ?? null, ending: last.metadata.ending };
 }
 
 /** @param {Message} message */

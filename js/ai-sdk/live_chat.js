@@ -1,0 +1,348 @@
+// Keeps the state of an AI SDK chat equal to the stored chat and its running answer. It uses no framework.
+
+import { watchAnswers } from "../stream.js";
+import { ask, isOutdated, isTemporary, loadChat, readTopic, stopAnswer } from "./calls.js";
+import { isQuestion, merge, respondsTo } from "./merge.js";
+import { Reading } from "./reading.js";
+import { close, latestOf } from "./turns.js";
+
+/** @import { Ending } from "../backend/lifecycle.js" */
+/** @import { AnswerState, TopicToken } from "../stream.js" */
+/** @import { Socket } from "../wingbeat.js" */
+/** @import { Backend, CallError, SdkRequest } from "./calls.js" */
+/** @import { Outcome } from "./reading.js" */
+/** @import { Message } from "./turns.js" */
+
+/**
+ * A request of this page whose answer has no name yet.
+ * @typedef {{ message: Message, isStopWanted: boolean }} Ask
+ */
+/**
+ * What the page is doing.
+ *
+ * | state | meaning | a load of the chat |
+ * |---|---|---|
+ * | `idle` | It shows the stored chat. | is shown, and a running answer is followed |
+ * | `asking` | Its request awaits the first chunk. | doesn't happen |
+ * | `failed` | Its request has failed, and stays for the SDK's Retry. | is shown only if it has a newer answer |
+ * | `refused` | Its request has ended without an answer or an error. | is shown |
+ * | `reading` | It reads the answer `seen`. | ends the reading if that answer has ended |
+ * | `waiting` | It has read what it could of that answer, and waits until it's stored. | is shown |
+ * @typedef {{ name: "idle" }
+ *   | { name: "asking", ask: Ask, reading: Reading }
+ *   | { name: "failed" | "refused", ask: Ask }
+ *   | { name: "reading", reading: Reading }
+ *   | { name: "waiting", isWhole: boolean }} State
+ */
+/**
+ * @typedef {object} View
+ * @property {boolean} isRunning
+ * @property {Ending | null} ending
+ * @property {Message | undefined} unsent
+ * @property {boolean} isLoading
+ * @property {CallError | undefined} loadError
+ */
+/**
+ * The functions of the SDK's chat that this class calls.
+ * @typedef {object} SdkChat
+ * @property {(change: (messages: any[]) => any[]) => void} setMessages
+ * @property {(message: undefined, options: any) => unknown} sendMessage
+ * @property {() => unknown} stop
+ * @property {() => void} clearError
+ */
+/** @typedef {Backend & { chat: SdkChat, token?: TopicToken }} Settings */
+
+/** While an answer is running and nothing arrives, the page loads the chat this often. */
+const POLL_MS = 3000;
+/** The same while the page can read the topic, which normally tells it everything. */
+const CONNECTED_POLL_MS = 15_000;
+const STOP_RETRY_MS = 1000;
+
+/** @type {State} */
+const IDLE = { name: "idle" };
+
+export class LiveChat {
+  /** @type {View} */
+  view = { isRunning: false, ending: null, unsent: undefined, isLoading: true, loadError: undefined };
+  /** Those of the latest render, which the hook sets before it calls any method. */
+  settings = /** @type {Settings} */ ({});
+  #topic;
+  /** @type {State} */
+  #state = IDLE;
+  /** The latest answer that this page has shown. The backend refuses a request that names another. */
+  #seen;
+  /** @type {{ answer: string, ending: Ending } | undefined} an early end that the stored chat lacks if the worker has died */
+  #heard;
+  /** @type {Map<string, Message>} the questions that were sent and may not be stored, by ID */
+  #unconfirmed = new Map();
+  /** @type {((view: View) => void) | undefined} set while the chat is open */
+  #onChange;
+  /** @type {Socket | undefined} */
+  #socket;
+  /** The number of the only load whose result still counts. */
+  #loads = 0;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #timer;
+
+  /** @param {string} topic @param {Message[]} messages those that the page starts with */
+  constructor(topic, messages) {
+    this.#topic = topic;
+    this.#seen = latestOf(messages).answer;
+  }
+
+  /** Loads the chat, and keeps it current until the returned function is called. @param {(view: View) => void} onChange */
+  open(onChange) {
+    this.#onChange = onChange;
+    onChange(this.view);
+    this.#load();
+    return () => {
+      this.#onChange = undefined;
+      this.#interrupt();
+      this.#state = IDLE;
+    };
+  }
+
+  /** Listens to the topic until the returned function is called. @param {Socket} socket */
+  watch(socket) {
+    const latestToken = (/** @type {boolean | undefined} */ skipCache) => {
+      const { token = "" } = this.settings;
+      return typeof token === "function" ? token(skipCache) : token;
+    };
+    const token = this.settings.token ? latestToken : undefined;
+    const unwatch = watchAnswers(socket, this.#topic, (state) => this.#handleTopicState(state), { token });
+    this.#socket = socket;
+    if (this.#state.name === "reading") this.#readTopic(this.#state.reading);
+    return () => {
+      this.#socket = undefined;
+      unwatch();
+    };
+  }
+
+  /** Acts as the SDK's transport. @param {SdkRequest} request @returns {Promise<ReadableStream<any>>} */
+  async send(request) {
+    const { metadata, abortSignal } = request;
+    // The SDK repeats the metadata of `#follow` in the automatic request after it.
+    const isFollowing = metadata instanceof Reading && !metadata.signal.aborted;
+    const reading = isFollowing ? metadata : this.#newReading();
+    abortSignal?.addEventListener("abort", () => reading.cut());
+    if (!isFollowing) this.#ask(reading, { ...request, metadata: metadata instanceof Reading ? undefined : metadata });
+    return reading.stream;
+  }
+
+  /** The SDK has finished with a stream, and no longer changes the messages. */
+  handleFinish() {
+    this.#loadUnlessReading();
+  }
+
+  stop = async () => {
+    const state = this.#state;
+    if ("ask" in state) state.ask.isStopWanted = true;
+    // A Stop has to name its answer. Aborting the request would leave the model running.
+    if (state.name === "asking") return;
+    if (state.name === "reading") state.reading.handleStop();
+    else {
+      // The SDK may be preparing a request. If it drops a decision, the next load has to restore the buttons.
+      this.settings.chat.stop();
+      if (!("ask" in state)) this.#state = { name: "waiting", isWhole: false };
+    }
+    if (this.view.isRunning && this.#seen) await this.#stopAnswer(this.#seen);
+    this.#loadUnlessReading();
+  };
+
+  /** Repeats the request until the backend has confirmed it, or the answer has ended. @param {string} answer */
+  async #stopAnswer(answer) {
+    do {
+      try {
+        await stopAnswer(this.settings, answer);
+        if (answer === this.#seen) this.#heard = { answer, ending: { end: "stopped", reason: "user" } };
+        return;
+      } catch (error) {
+        if (!isTemporary(/** @type {CallError} */ (error))) return console.error("wingbeat: cannot stop the answer:", error);
+      }
+      await new Promise((resolve) => setTimeout(resolve, STOP_RETRY_MS));
+    } while (this.#onChange && answer === this.#seen && this.view.isRunning);
+  }
+
+  /** @param {Reading} reading @param {SdkRequest} request */
+  async #ask(reading, request) {
+    this.#interrupt();
+    const message = /** @type {Message} */ (request.messages.at(-1));
+    this.#state = { name: "asking", ask: { message, isStopWanted: false }, reading };
+    if (message.role === "user") {
+      this.#unconfirmed.set(message.id, message);
+      this.#show({ unsent: undefined });
+    }
+    this.#show({ ending: null });
+    await reading.add(this.#post(reading, request));
+    // The topic may still have the rest. Only the stored chat can tell whether there is any.
+    if (!reading.signal.aborted) this.#load();
+  }
+
+  /** @param {Reading} reading @param {SdkRequest} request */
+  async #post(reading, request) {
+    try {
+      return await ask(this.settings, { ...request, abortSignal: reading.signal }, this.#seen);
+    } catch (error) {
+      if (isOutdated(error)) reading.cut();
+      throw error;
+    }
+  }
+
+  /** Unlike `resumeStream`, `sendMessage` continues the stored message in every version of the SDK. @param {Message} message */
+  #follow(message) {
+    const reading = this.#newReading();
+    this.#state = { name: "reading", reading };
+    this.#readTopic(reading);
+    this.settings.chat.sendMessage(undefined, { messageId: message.id, metadata: reading });
+  }
+
+  #newReading() {
+    return new Reading({
+      onName: (answer) => this.#handleName(answer),
+      onChunk: () => this.#loadLater(),
+      onEnd: (outcome) => this.#handleReadingEnd(outcome),
+    });
+  }
+
+  /** @param {Reading} reading */
+  async #readTopic(reading) {
+    const answer = this.#seen;
+    if (!this.#socket || !answer) return;
+    const error = await reading.add(readTopic(this.#socket, { topic: this.#topic, answer }, reading.signal));
+    if (error?.code === "stopped") this.#heard = { answer, ending: { end: "stopped", reason: error.reason } };
+  }
+
+  /** @param {string} answer */
+  #handleName(answer) {
+    if (this.#state.name !== "asking") return;
+    const { ask, reading } = this.#state;
+    this.#state = { name: "reading", reading };
+    this.#seen = answer;
+    this.#unconfirmed.delete(ask.message.id);
+    this.#show({ isRunning: true });
+    this.#readTopic(reading);
+    if (ask.isStopWanted) this.stop();
+  }
+
+  /** @param {Outcome} outcome */
+  #handleReadingEnd(outcome) {
+    const state = this.#state;
+    if (state.name === "asking") this.#state = { name: outcome === "failed" ? "failed" : "refused", ask: state.ask };
+    else this.#state = { name: "waiting", isWhole: outcome === "whole" };
+    // Early versions of the SDK skip `onFinish` if two requests have overlapped.
+    this.#loadLater();
+  }
+
+  /** @param {AnswerState | null} state */
+  #handleTopicState(state) {
+    if (state?.end && state.end !== "ok") {
+      this.#heard = { answer: state.answer, ending: { end: state.end, reason: state.reason } };
+    } else if (state && state.answer === this.#heard?.answer && this.#heard.ending.reason === "lost") {
+      // The worker was only silent, so the page follows its answer again.
+      this.#heard = undefined;
+      if (this.#state.name === "waiting") this.#state = IDLE;
+    }
+    this.#loadUnlessReading();
+  }
+
+  /** Ends the reading and the loads. */
+  #interrupt() {
+    if ("reading" in this.#state) this.#state.reading.cut();
+    this.#loads += 1;
+    clearTimeout(this.#timer);
+  }
+
+  #loadUnlessReading() {
+    if (this.#state.name !== "reading") this.#load();
+  }
+
+  /** @param {number} [quietMs] how long nothing has arrived when the timer fires */
+  #loadLater(quietMs = POLL_MS) {
+    clearTimeout(this.#timer);
+    if (!this.#onChange) return;
+    this.#timer = setTimeout(() => {
+      const canWait = this.#state.name === "reading" && this.#socket?.isConnected() && quietMs < CONNECTED_POLL_MS;
+      if (canWait) this.#loadLater(quietMs + POLL_MS);
+      else this.#load();
+    }, POLL_MS);
+  }
+
+  async #load() {
+    if (!this.#onChange || this.#state.name === "asking") return;
+    clearTimeout(this.#timer);
+    const load = ++this.#loads;
+    let stored;
+    try {
+      stored = await loadChat(this.settings);
+    } catch (error) {
+      if (load === this.#loads) this.#handleLoadError(/** @type {CallError} */ (error));
+      return;
+    }
+    if (load !== this.#loads) return;
+    this.#handleChat(stored);
+    this.#show({ isLoading: false, loadError: undefined });
+  }
+
+  /** @param {CallError} loadError */
+  #handleLoadError(loadError) {
+    this.#show({ isLoading: false, loadError });
+    // The page can't learn the ending, but it need not wait for an answer that it has read to the end.
+    const isOver = this.#state.name === "waiting" && this.#state.isWhole;
+    if (isOver || !isTemporary(loadError)) this.#show({ isRunning: false });
+    if (isTemporary(loadError)) this.#loadLater();
+  }
+
+  /** @param {Message[]} stored */
+  #handleChat(stored) {
+    const state = this.#state;
+    const { answer, ending: storedEnding } = latestOf(stored);
+    const isNew = answer !== this.#seen;
+    const isOpen = answer !== null && storedEnding === null;
+    const heard = isOpen && this.#heard?.answer === answer ? this.#heard.ending : null;
+    const isRunning = isOpen && !heard;
+    if (isOpen) this.#loadLater();
+
+    if (state.name === "reading") {
+      if (isNew || !isRunning) state.reading.cut();
+      return;
+    }
+    if (state.name === "failed" && !isNew) return this.#show({ isRunning });
+
+    const { chat } = this.settings;
+    const last = /** @type {Message} */ (stored.at(-1));
+    const follows = isRunning && (isNew || state.name !== "waiting");
+    const keepsReplies = !isNew && (state.name === "idle" || (state.name === "waiting" && state.isWhole));
+    const current = heard ? [...stored.slice(0, -1), close(last, heard)] : stored;
+    chat.setMessages((shown) => {
+      // The topic has all chunks of a running answer, so the page's copy of its message must go.
+      const kept = follows ? shown.filter(({ id }) => id !== last.id) : shown;
+      return merge(current, kept, { keepsReplies });
+    });
+    if (isNew) chat.clearError();
+    this.#seen = answer;
+    this.#state = isOpen ? { name: "waiting", isWhole: false } : IDLE;
+    this.#reportUnsent(stored);
+    this.#show({ isRunning, ending: storedEnding ?? heard });
+    if (!follows) return;
+    this.#follow(last);
+    // The request has arrived, although its response was lost.
+    if ("ask" in state && state.ask.isStopWanted && respondsTo(stored, state.ask.message)) this.stop();
+  }
+
+  /** @param {Message[]} stored */
+  #reportUnsent(stored) {
+    for (const question of this.#unconfirmed.values()) {
+      if (!stored.some((message) => isQuestion(message, question))) this.#show({ unsent: question });
+    }
+    this.#unconfirmed.clear();
+  }
+
+  /** @param {Partial<View>} fields */
+  #show(fields) {
+    const view = { ...this.view, ...fields };
+    const names = /** @type {(keyof View)[]} */ (Object.keys(fields));
+    if (names.every((name) => view[name] === this.view[name])) return;
+    this.view = view;
+    this.#onChange?.(view);
+  }
+}
