@@ -31,6 +31,7 @@ TOKEN_OPTIONS = {"lifetimeSeconds": "lifetime", "issuedAt": "issued_at"}
 
 apis: dict[str, Any] = {}
 streams: dict[str, "Steps"] = {}
+bodies: dict[str, Any] = {}
 
 
 class Steps:
@@ -41,6 +42,7 @@ class Steps:
         self.loop = asyncio.get_running_loop()
         self.task = asyncio.current_task()
         self.log: list[Any] = []
+        self.errors: list[str] = []
         self.is_babbling = False
 
     async def take(self) -> Any:
@@ -77,7 +79,11 @@ class Steps:
     def blocking(self) -> Iterator[Any]:
         self.log.append("started")
         try:
-            while (chunk := asyncio.run_coroutine_threadsafe(self.take(), self.loop).result()) is not StopIteration:
+            while (
+                chunk := asyncio.run_coroutine_threadsafe(
+                    self.take(), self.loop
+                ).result()
+            ) is not StopIteration:
                 if chunk is asyncio.CancelledError:
                     raise chunk
                 yield chunk
@@ -85,7 +91,9 @@ class Steps:
             self.log.append("closed")
 
 
-async def stream(command: dict[str, Any]) -> Any:
+def worker(command: dict[str, Any]) -> tuple[Any, dict[str, Any]]:
+    """Returns the iterator and the options of `stream` or `respond`."""
+
     def on_end(ending: wingbeat.Ending) -> None:
         time.sleep(0.02)
         steps.log.append(ending)
@@ -93,17 +101,49 @@ async def stream(command: dict[str, Any]) -> Any:
             raise RuntimeError("the database is gone")
 
     steps = streams[command["stream"]] = Steps()
-    options = {"on_end": partial(asyncio.to_thread, on_end) if IS_ASYNC else on_end} if "onEnd" in command else {}
+    options = (
+        {"on_end": partial(asyncio.to_thread, on_end) if IS_ASYNC else on_end}
+        if "onEnd" in command
+        else {}
+    )
+    return steps if IS_ASYNC else steps.blocking(), options
+
+
+async def stream(command: dict[str, Any]) -> Any:
+    chunks, options = worker(command)
     try:
-        chunks = steps if IS_ASYNC else steps.blocking()
-        return await call(command["api"], "stream", command["ticket"], chunks, **options)
+        return await call(
+            command["api"], "stream", command["ticket"], chunks, **options
+        )
     except asyncio.CancelledError:
         raise RuntimeError("canceled") from None
 
 
+async def respond(command: dict[str, Any]) -> None:
+    chunks, options = worker(command)
+    options["on_error"] = lambda error: streams[command["stream"]].errors.append(
+        str(error)
+    )
+    start = partial(apis[command["api"]].respond, command["ticket"], chunks, **options)
+    bodies[command["stream"]] = start() if IS_ASYNC else await asyncio.to_thread(start)
+
+
+async def read(body: Any) -> str | None:
+    chunk = await (
+        anext(body, None) if IS_ASYNC else asyncio.to_thread(next, body, None)
+    )
+    return chunk.decode() if chunk else None
+
+
 async def call(api: str, name: str, *args: Any, **options: Any) -> Any:
-    method = getattr(apis[api], re.sub("[A-Z]", lambda capital: f"_{capital[0].lower()}", name))
-    return await (method(*args, **options) if IS_ASYNC else asyncio.to_thread(method, *args, **options))
+    method = getattr(
+        apis[api], re.sub("[A-Z]", lambda capital: f"_{capital[0].lower()}", name)
+    )
+    return await (
+        method(*args, **options)
+        if IS_ASYNC
+        else asyncio.to_thread(method, *args, **options)
+    )
 
 
 def use_fake(fake: wingbeat.testing.FakeApi, command: dict[str, Any]) -> Any:
@@ -120,7 +160,12 @@ def use_fake(fake: wingbeat.testing.FakeApi, command: dict[str, Any]) -> Any:
             fake.reset()
         case "fail":
             fields = command.get("error")
-            fake.fail(wingbeat.WingbeatError("the test's reason", **fields) if fields else None, command.get("times"))
+            fake.fail(
+                wingbeat.WingbeatError("the test's reason", **fields)
+                if fields
+                else None,
+                command.get("times"),
+            )
         case "setPresences":
             fake.presences[command["topic"]] = command["presences"]
         case "setOnline":
@@ -133,22 +178,43 @@ async def carry_out(command: dict[str, Any]) -> Any:
         case "open" if command.get("fake"):
             apis[command["api"]] = getattr(wingbeat.testing, f"Fake{sys.argv[1]}")()
         case "open":
-            options = {"timeout": command["timeoutMs"] / 1000} if "timeoutMs" in command else {}
-            apis[command["api"]] = getattr(wingbeat, sys.argv[1])(command["url"], command.get("key"), **options)
+            options = (
+                {"timeout": command["timeoutMs"] / 1000}
+                if "timeoutMs" in command
+                else {}
+            )
+            apis[command["api"]] = getattr(wingbeat, sys.argv[1])(
+                command["url"], command.get("key"), **options
+            )
         case "fake":
             return use_fake(apis[command["api"]], command)
         case "describe":
             api = apis[command["api"]]
             return f"{api!r} {api} {getattr(api, '__dict__', '')}"
         case "call" if command["name"] == "beginAnswer" and len(command["args"]) == 2:
-            return await call(command["api"], "beginAnswer", command["args"][0], **command["args"][1])
+            return await call(
+                command["api"], "beginAnswer", command["args"][0], **command["args"][1]
+            )
         case "call":
             return await call(command["api"], command["name"], *command["args"])
         case "sign":
-            options = {TOKEN_OPTIONS.get(name, name): value for name, value in command["options"].items()}
+            options = {
+                TOKEN_OPTIONS.get(name, name): value
+                for name, value in command["options"].items()
+            }
             return wingbeat.sign_token(command["secret"], command["user"], **options)
         case "stream":
             return await stream(command)
+        case "respond":
+            await respond(command)
+        case "read":
+            return await read(bodies[command["stream"]])
+        case "leave" if IS_ASYNC:
+            await bodies[command["stream"]].aclose()
+        case "leave":
+            bodies[command["stream"]].close()
+        case "errors":
+            return streams[command["stream"]].errors
         case "log":
             return streams[command["stream"]].log
         case "feed":
@@ -159,19 +225,39 @@ async def carry_out(command: dict[str, Any]) -> Any:
 
 
 def describe_error(error: Exception) -> dict[str, Any]:
-    details = {"message": str(error), "report": "".join(traceback.format_exception(error)) + repr(error)}
+    details = {
+        "message": str(error),
+        "report": "".join(traceback.format_exception(error)) + repr(error),
+    }
     if not isinstance(error, wingbeat.WingbeatError):
-        return {**details, "kind": "argument" if isinstance(error, TypeError | ValueError) else "other"}
+        return {
+            **details,
+            "kind": "argument"
+            if isinstance(error, TypeError | ValueError)
+            else "other",
+        }
     wait = None if error.retry_after is None else error.retry_after * 1000
-    fields = {"code": error.code, "status": error.status, "retryAfterMs": wait, "maybeDone": error.maybe_done}
+    fields = {
+        "code": error.code,
+        "status": error.status,
+        "retryAfterMs": wait,
+        "maybeDone": error.maybe_done,
+    }
     return {**details, **fields, "kind": "wingbeat"}
 
 
 async def answer(line: str) -> None:
-    command = json.loads(line, object_hook=lambda it: SPECIAL[it["$"]](it.get("value")) if "$" in it else it)
+    command = json.loads(
+        line,
+        object_hook=lambda it: SPECIAL[it["$"]](it.get("value")) if "$" in it else it,
+    )
     try:
         value = await carry_out(command)
-        reply = {"value": {"$": "set", "value": sorted(value)} if isinstance(value, set) else value}
+        reply = {
+            "value": {"$": "set", "value": sorted(value)}
+            if isinstance(value, set)
+            else value
+        }
     except Exception as error:  # noqa: BLE001 - the test judges it
         reply = {"error": describe_error(error)}
     print(json.dumps({"id": command["id"], **reply}), flush=True)

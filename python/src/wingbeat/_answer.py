@@ -47,7 +47,7 @@ class Answer:
         self._attempt_id = ""
         self._continues: str | None = None
         self._ending: Ending | None = None
-        self._decoder = _ChunkDecoder()
+        self._decoder = ChunkDecoder()
         self._buffer = bytearray()
         self._next_number = 0
         self._is_over = False
@@ -134,7 +134,7 @@ class Answer:
         self._keep_alive_at = -math.inf
 
 
-class _ChunkDecoder:
+class ChunkDecoder:
     """Joins a character that two chunks share, as UTF-8 or as a surrogate pair. Anything invalid becomes U+FFFD."""
 
     def __init__(self) -> None:

@@ -1,7 +1,7 @@
 """The client of the HTTP API."""
 
 import json
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any, Self
 
@@ -14,7 +14,9 @@ from wingbeat._relay import Relay
 from wingbeat._secret import hides_arguments
 from wingbeat._session import Backend, Session
 from wingbeat._settings import Settings
-from wingbeat._stream import Stream
+from wingbeat._stream import Stream, stop_own_workers
+from wingbeat._tap import error_handler
+from wingbeat._threads import has_event_loop
 
 
 class Api:
@@ -44,7 +46,7 @@ class Api:
 
     **Concurrent calls.** An `Api` sends up to 32 requests at a time and queues the rest, so concurrent broadcasts can
     arrive in any order. Calls that remove users can take a second each, so they have a separate limit of 128 and never
-    hold up a broadcast.
+    hold up a broadcast. `begin_answer` and `find_answer` also have a separate limit, of 32.
 
     A call's timeout starts when its turn comes. If the server stops responding, calls that have waited longer than the
     timeout fail without being sent. If a burst exceeds the server's rate limit, its calls keep retrying for up to 60
@@ -155,8 +157,49 @@ class Api:
 
         Stop is final, so a job that starts late or is retried does nothing. Stopping a complete answer has no effect.
         Pages and `on_end` receive the reason, which can have up to 256 bytes.
+
+        If this `Api` is streaming the answer, the call stops it directly, and succeeds even if Wingbeat is unreachable.
         """
-        self._backend.get().run(operations.stop_answer(ticket, reason))
+        backend = self._backend.get()
+        with stop_own_workers(backend.sender.streams, ticket, reason):
+            backend.run(operations.stop_answer(ticket, reason))
+
+    def respond(
+        self,
+        ticket: Ticket | str,
+        chunks: Iterable[Chunk],
+        *,
+        on_end: Callable[[Ending], object] | None = None,
+        on_error: Callable[[Exception], object] | None = None,
+    ) -> Iterator[bytes]:
+        """Return an AI answer as the body of a streamed response, and mirror it into its topic as `stream` does.
+
+            return Response(api.respond(ticket, chunks, on_end=save), mimetype="text/event-stream")
+
+        Use this method with WSGI servers, and `AsyncApi.respond` with ASGI servers. Under ASGI, Django would send this
+        body only once it's complete.
+
+        The call returns immediately, and a new thread reads `chunks` and calls `on_end`. That thread has no request
+        context, and needs its own database connection. It doesn't wait for Wingbeat, so the body works during an
+        outage. It also continues if the client leaves or never reads. A process that exits waits for it, unless `close`
+        ends the answer first.
+
+        The body ends after `on_end`, however the answer has ended. It raises `ConnectionAbortedError` instead if
+        `on_end` fails, or if its reader is more than 4 MiB behind.
+
+        Args:
+            ticket: A ticket, or a topic with history, in which the call begins a new answer. The call doesn't check the
+                answer's state before it starts, so use `stream` for a job that a queue may deliver twice.
+            chunks: Strings or UTF-8 bytes, as for `stream`.
+            on_end: Receives the ending before pages do, so store the answer here. It's skipped only if another call
+                with the same ticket has replaced this one, or has already completed the answer.
+            on_error: Receives the exception that `stream` would raise. The default logs it to the `wingbeat` logger.
+        """
+        _check_chunks(chunks)
+        refuse_event_loop()
+        backend = self._backend.get()
+        relay = Relay(backend.sender, backend.poller, Stream(ticket, on_end, is_response=True), self._settings.timeout)
+        return relay.respond(chunks, on_end, error_handler(on_error))
 
     def stream(
         self, ticket: Ticket | str, chunks: Iterable[Chunk], *, on_end: Callable[[Ending], object] | None = None
@@ -171,7 +214,8 @@ class Api:
         - If the iterator ends normally, the answer is `ok`.
         - After `stop_answer`, it's `stopped`, with the Stop's reason.
         - If a newer answer begins, it's `stopped`, with the reason `superseded`.
-        - If a retry of the same ticket starts, it's `failed`, with the reason `superseded`. `on_end` is skipped.
+        - If a retry of the same ticket starts, or another attempt completes, it's `failed`, with the reason
+          `superseded`. `on_end` is skipped.
         - If the iterator raises an exception, the answer is `failed` and the call raises that exception. The reason is
           that of an `AnswerFailed`, `cancelled` for a cancellation, or `error` for anything else.
         - After `close`, it's `failed`, with the reason `cancelled`, and the call raises `WingbeatError`.
@@ -184,8 +228,9 @@ class Api:
         streams, and before `on_end`. When it has to quit, it closes the iterator at its next chunk.
 
         If the call can't read the state, such as during an outage, it keeps streaming, and a Stop takes effect later.
-        The first check waits at most 250 ms, and the last one a second. A worker that is cut off can therefore call
-        `on_end` after its retry has finished, so don't let `on_end` overwrite an answer that is stored as `ok`.
+        The first check waits up to `timeout` with a ticket, or 250 ms with a topic, and the last one a second. A worker
+        that is cut off can therefore call `on_end` after another attempt has finished, so don't let `on_end` overwrite
+        an answer that is stored as `ok`.
 
         **Delays and outages.** Text that follows a pause is sent immediately, and steady text every 100 ms. All answers
         of an `Api` share their requests, and slow down to stay under 5,000 pieces per second, which is half of the
@@ -200,17 +245,16 @@ class Api:
             chunks: Strings or UTF-8 bytes. A character can be split across chunks. Invalid text becomes U+FFFD.
             on_end: Receives the ending before pages do, so store the answer here. If it raises an exception, the call
                 raises it too, and an answer that would have been `ok` fails. It's skipped if the iterator never
-                started, or if a retry has replaced this attempt.
+                started, or if another attempt has replaced this one.
 
         Raises:
             WingbeatError: The `Api` was closed, or some text couldn't be delivered. Text is lost if the server rejects
                 a piece, if the buffer overflows, or if the server is still unreachable `timeout` seconds after the
                 answer ends. In these cases, the iterator and `on_end` finish first.
         """
-        if not is_list(chunks):
-            raise wrong_type("chunks", "an iterator of strings or bytes (an async one needs AsyncApi)", chunks)
+        _check_chunks(chunks)
         backend = self._backend.get()
-        return Relay(backend.sender, backend.poller, Stream(ticket, on_end)).run(chunks, on_end)
+        return Relay(backend.sender, backend.poller, Stream(ticket, on_end), self._settings.timeout).run(chunks, on_end)
 
     def close(self) -> None:
         """Fail the answers that are still streaming, and close the connections.
@@ -229,3 +273,14 @@ class Api:
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self._settings.url!r})"
+
+
+def refuse_event_loop() -> None:
+    """An ASGI server would read a blocking body in one of its few threads, or collect all of it before it sends any."""
+    if has_event_loop():
+        raise RuntimeError("expected Api to respond in a view that isn't async, found an event loop; use AsyncApi")
+
+
+def _check_chunks(chunks: object) -> None:
+    if not is_list(chunks):
+        raise wrong_type("chunks", "an iterator of strings or bytes (an async one needs AsyncApi)", chunks)

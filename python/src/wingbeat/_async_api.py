@@ -1,7 +1,7 @@
 """The client of the HTTP API for asyncio."""
 
 import json
-from collections.abc import AsyncIterable, Callable, Iterable, Mapping
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Mapping
 from functools import partial
 from typing import Any, Self
 
@@ -14,7 +14,9 @@ from wingbeat._lifecycle import Ending, Ticket
 from wingbeat._process import PerProcess
 from wingbeat._secret import hides_arguments
 from wingbeat._settings import Settings
-from wingbeat._stream import Stream
+from wingbeat._stream import Stream, stop_own_workers
+from wingbeat._tap import error_handler
+from wingbeat._threads import has_event_loop
 
 
 class AsyncApi:
@@ -94,7 +96,32 @@ class AsyncApi:
 
     async def stop_answer(self, ticket: Ticket | str, reason: str = "user") -> None:
         """Stop a topic's latest answer, or the answer of a ticket. See `Api.stop_answer`."""
-        await self._backend.get().run(operations.stop_answer(ticket, reason))
+        backend = self._backend.get()
+        with stop_own_workers(backend.sender.streams, ticket, reason):
+            await backend.run(operations.stop_answer(ticket, reason))
+
+    def respond(
+        self,
+        ticket: Ticket | str,
+        chunks: AsyncIterable[Chunk] | Iterable[Chunk],
+        *,
+        on_end: Callable[[Ending], object] | None = None,
+        on_error: Callable[[Exception], object] | None = None,
+    ) -> AsyncIterator[bytes]:
+        """Return an AI answer as the body of a streamed response, and mirror it into its topic. See `Api.respond`.
+
+            return StreamingResponse(api.respond(ticket, chunks, on_end=save), media_type="text/event-stream")
+
+        Call this method without `await`, in an async view of an ASGI server. A new task reads `chunks` and calls
+        `on_end`, so neither may use what the request closes when it ends, such as its database session.
+        """
+        _check_chunks(chunks)
+        if not has_event_loop():
+            raise RuntimeError("expected AsyncApi to respond in an async view, found no event loop; use Api")
+        backend = self._backend.get()
+        stream = Stream(ticket, on_end, is_response=True)
+        relay = AsyncRelay(backend.sender, backend.poller, stream, self._settings.timeout)
+        return relay.respond(chunks, on_end, error_handler(on_error))
 
     async def stream(
         self,
@@ -112,11 +139,10 @@ class AsyncApi:
         `on_end` can be sync or async. An async iterator or a list is read on the event loop. Any other iterator gets
         its own thread, because it may block.
         """
-        if not isinstance(chunks, AsyncIterable) and not is_list(chunks):
-            raise wrong_type("chunks", "an iterator of strings or bytes", chunks)
+        _check_chunks(chunks)
         backend = self._backend.get()
-        relay = AsyncRelay(backend.sender, backend.poller, Stream(ticket, on_end))
-        return await relay.run(chunks, on_end, self._settings.timeout)
+        relay = AsyncRelay(backend.sender, backend.poller, Stream(ticket, on_end), self._settings.timeout)
+        return await relay.run(chunks, on_end)
 
     async def close(self) -> None:
         """Like `Api.close`, but first wait for this event loop's running calls."""
@@ -130,6 +156,11 @@ class AsyncApi:
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self._settings.url!r})"
+
+
+def _check_chunks(chunks: object) -> None:
+    if not isinstance(chunks, AsyncIterable) and not is_list(chunks):
+        raise wrong_type("chunks", "an iterator of strings or bytes", chunks)
 
 
 async def _listed(values: object) -> object:

@@ -6,14 +6,14 @@ import threading
 from typing import Any, Protocol
 
 from wingbeat._async_transport import Client
-from wingbeat._call import MAX_CALLS, MAX_REMOVALS, Call
+from wingbeat._call import PLACES, Call
 from wingbeat._clock import now
 from wingbeat._health import Attempt
 from wingbeat._operations import Operation, Result
 from wingbeat._relay import StatePoller, StreamSender
 from wingbeat._session import Session
 from wingbeat._settings import Settings
-from wingbeat._threads import alarms
+from wingbeat._threads import alarms, in_worker
 
 
 class AsyncBackend(Protocol):
@@ -44,7 +44,7 @@ class AsyncSession:
         return call.result
 
     async def close(self) -> None:
-        await asyncio.to_thread(self._session.close)
+        await in_worker(self._session.close)
         await self._of_running_loop().close()
 
     def _of_running_loop(self) -> "_LoopSession":
@@ -63,13 +63,12 @@ class _LoopSession:
         self._health = session.health
         self._transport = session.transport
         self._alarms = alarms.get()
-        self._calls = asyncio.Semaphore(MAX_CALLS)
-        self._removals = asyncio.Semaphore(MAX_REMOVALS)
+        self._places = {lane: asyncio.Semaphore(count) for lane, count in PLACES.items()}
         self._closing = asyncio.Lock()
         self._client: Client | None = None
 
     async def run(self, call: Call[Any]) -> None:
-        places = self._removals if call.request.is_removal else self._calls
+        places = self._places[call.request.lane]
         has_waited = places.locked()
         async with places:
             call.begin(now(), has_waited=has_waited)
@@ -78,8 +77,9 @@ class _LoopSession:
     async def close(self) -> None:
         """Takes all places, and so waits for the calls that came earlier."""
         async with self._closing, contextlib.AsyncExitStack() as taken:
-            for places in [self._removals] * MAX_REMOVALS + [self._calls] * MAX_CALLS:
-                await taken.enter_async_context(places)
+            for lane, count in PLACES.items():
+                for _ in range(count):
+                    await taken.enter_async_context(self._places[lane])
             if self._client:
                 self._client.close()
                 self._client = None

@@ -1,7 +1,6 @@
 """Makes attempts with aiohttp, on the caller's event loop."""
 
 import asyncio
-import concurrent.futures.thread  # noqa: F401 - A lookup would import it, which the child of a fork could not finish.
 import contextlib
 import functools
 import os
@@ -19,6 +18,7 @@ from yarl import URL
 from wingbeat._clock import now
 from wingbeat._health import MAX_CONNECTION_SECONDS, Attempt, current_attempt
 from wingbeat._outcome import MAX_RESPONSE_BYTES, NoResponse, Response
+from wingbeat._resolver import Resolver
 from wingbeat._settings import Settings
 
 
@@ -91,9 +91,7 @@ class _Connector(aiohttp.TCPConnector):
     """Tells the attempt when its request is about to be written, and can close without a task."""
 
     def __init__(self, tls: ssl.SSLContext | None) -> None:
-        # The default resolver depends on the installed packages. This one finds the same addresses as `Api`.
-        resolver = aiohttp.ThreadedResolver()
-        super().__init__(limit=0, ssl=tls or True, keepalive_timeout=MAX_CONNECTION_SECONDS, resolver=resolver)
+        super().__init__(limit=0, ssl=tls or True, keepalive_timeout=MAX_CONNECTION_SECONDS, resolver=Resolver())
         self._opened: set[asyncio.Transport] = set()
 
     async def connect(self, *arguments: Any, **keywords: Any) -> Connection:

@@ -6,13 +6,12 @@ from typing import Generic
 
 from wingbeat._error import WingbeatError
 from wingbeat._health import Attempt, Health
-from wingbeat._operations import Body, Operation, Request, Result
+from wingbeat._operations import Body, Lane, Operation, Request, Result
 from wingbeat._outcome import TIMED_OUT, Failure, judge, pauses
 from wingbeat._settings import MAX_TIMEOUT_SECONDS
 
-MAX_CALLS = 32
-# The server holds each revocation for up to a second, so calls that remove users have places of their own.
-MAX_REMOVALS = 128
+# How many calls of each lane run at a time. The server holds each revocation for up to a second.
+PLACES: dict[Lane, int] = {"removals": 128, "tickets": 32, "others": 32}
 
 _SHARE_IN_AN_OUTAGE = 0.1
 _SHARE_OF_AN_ADDRESS = 0.15

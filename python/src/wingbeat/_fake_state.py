@@ -54,8 +54,10 @@ def _is_piece(fields: dict[str, Any]) -> bool:
 
 
 def _apply(state: State, piece: dict[str, Any]) -> State:
+    if state.end == "ok":
+        return state
     if "end" in piece and "n" not in piece:
-        return state if state.end in ("ok", "stopped") else replace(state, end="stopped", reason=piece.get("reason"))
+        return state if state.end == "stopped" else replace(state, end="stopped", reason=piece.get("reason"))
     attempt = piece.get("attempt", "")
     if attempt < state.attempt:
         return state

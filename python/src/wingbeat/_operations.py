@@ -8,7 +8,7 @@ import logging
 import os
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass
-from typing import Any, TypeAlias, TypeVar
+from typing import Any, Literal, TypeAlias, TypeVar
 from urllib.parse import quote, urlencode
 
 from wingbeat import _names as names
@@ -21,6 +21,9 @@ logger = logging.getLogger("wingbeat")
 
 _MESSAGE_FIELDS = {"topic", "event", "payload"}
 
+# Each lane has its own limit on concurrent calls, so a backlog in one holds up no call of another.
+Lane: TypeAlias = Literal["removals", "tickets", "others"]
+
 
 @dataclass(slots=True)
 class Request:
@@ -30,6 +33,8 @@ class Request:
     query: str = ""
     body: bytes | None = None
     idempotency_key: str | None = None
+    # A call stays in the lane of its first request.
+    lane: Lane = "others"
 
     @property
     def method(self) -> str:
@@ -42,7 +47,7 @@ class Request:
 
     @property
     def is_removal(self) -> bool:
-        return self.route in ("disconnect", "kick", "revoke")
+        return self.lane == "removals"
 
 
 Result = TypeVar("Result")
@@ -94,11 +99,11 @@ def revoke_topics(users: object, topics: object) -> Operation[None]:
 
 
 def disconnect(user: object) -> Operation[None]:
-    yield Request("disconnect", body=to_json({"id": _id(user)}))
+    yield Request("disconnect", body=to_json({"id": _id(user)}), lane="removals")
 
 
 def kick(user: object, topic: object) -> Operation[None]:
-    yield Request("kick", body=to_json({"id": _id(user), "topic": names.name("topic", topic)}))
+    yield Request("kick", body=to_json({"id": _id(user), "topic": names.name("topic", topic)}), lane="removals")
 
 
 def presence(topic: object) -> Operation[Body]:
@@ -123,7 +128,7 @@ def begin_answer(topic: object, continues: object) -> Operation[Ticket]:
     name = names.topic("topic", topic)
     if not isinstance(continues, bool):
         raise wrong_type("continues", "True or False", continues)
-    [state] = yield from answer_states([name])
+    [state] = yield from answer_states([name], "tickets")
     current = state.answer if state else ""
     ticket = Ticket(topic=name, answer=new_id(above=current))
     if continues:
@@ -134,7 +139,7 @@ def begin_answer(topic: object, continues: object) -> Operation[Ticket]:
 
 def find_answer(topic: object) -> Operation[Ticket | None]:
     name = names.topic("topic", topic)
-    [state] = yield from answer_states([name])
+    [state] = yield from answer_states([name], "tickets")
     return Ticket(topic=name, answer=state.answer) if state and state.answer and not state.end else None
 
 
@@ -152,8 +157,9 @@ def stop_answer(ticket: object, reason: object) -> Operation[None]:
         yield from broadcast(target.topic, "piece", stop, None)
 
 
-def answer_states(topics: list[str]) -> Operation[list[State | None]]:
-    return parse_states((yield Request("answers", body=to_json({"topics": topics}))), len(topics))
+def answer_states(topics: list[str], lane: Lane = "others") -> Operation[list[State | None]]:
+    response = yield Request("answers", body=to_json({"topics": topics}), lane=lane)
+    return parse_states(response, len(topics))
 
 
 def pieces(body: bytes) -> Operation[None]:
@@ -162,7 +168,7 @@ def pieces(body: bytes) -> Operation[None]:
 
 
 def _revocation(body: Body) -> Operation[None]:
-    response = yield Request("revoke", body=to_json(body))
+    response = yield Request("revoke", body=to_json(body), lane="removals")
     # This raises no error, because the revocation is in effect and a retry would not store it.
     if response.get("stored") is False:
         logger.error("/api/revoke: %s", response.get("message", "the revocation was not stored"))

@@ -35,6 +35,8 @@ class Poller:
         # Guards all fields below.
         self._changed = threading.Condition()
         self._streams: list[Stream] = []
+        # The streams that wait for their first state.
+        self._newcomers: list[Stream] = []
         self._reads: list[tuple[str, Future[State | None]]] = []
         self._is_running = False
 
@@ -48,10 +50,12 @@ class Poller:
         return state
 
     def watch(self, stream: Stream) -> None:
-        """Passes each poll's state to the stream, until it is done."""
+        """Reads the stream's state without waiting for the next poll, and then with each poll until it is done."""
         with self._changed:
             self._ensure_thread()
             self._streams.append(stream)
+            self._newcomers.append(stream)
+            self._changed.notify()
 
     def _ensure_thread(self) -> None:
         if not self._is_running:
@@ -61,12 +65,14 @@ class Poller:
     def _run(self) -> None:
         poll_at = now() + POLL_SECONDS
         while True:
-            streams: list[Stream] = []
             with self._changed:
-                self._changed.wait_for(lambda: self._reads, poll_at - now())
+                is_urgent = bool(self._changed.wait_for(lambda: self._reads or self._newcomers, poll_at - now()))
                 reads = self._reads
                 self._reads = []
-                if now() >= poll_at:
+                streams = self._newcomers
+                self._newcomers = []
+                is_due = now() >= poll_at
+                if is_due:
                     poll_at = now() + POLL_SECONDS
                     self._streams = [stream for stream in self._streams if not stream.done.done()]
                     streams = self._streams.copy()
@@ -76,8 +82,11 @@ class Poller:
             # Under gevent, this thread is a greenlet, which does survive a fork.
             if os.getpid() != self._process_id:
                 return
-            poll_at = max(poll_at, self._poll(reads, streams))
-            if reads:
+            retry_at = self._poll(reads, streams)
+            # New answers keep reading during an outage, which must not put off the poll of the others forever.
+            if is_due:
+                poll_at = max(poll_at, retry_at)
+            if is_urgent:
                 time.sleep(min(len(self._streams) * _GAP_SECONDS_PER_ANSWER, _MAX_GAP_SECONDS))
 
     def _poll(self, reads: list[tuple[str, Future[State | None]]], streams: list[Stream]) -> float:
@@ -89,9 +98,7 @@ class Poller:
                 states.update(zip(topics, self._fetch(topics), strict=True))
         except Exception as error:  # noqa: BLE001 - Without this thread, no later Stop would work.
             retry_after = error.retry_after if isinstance(error, WingbeatError) else None
-            # New answers keep reading during an outage, which must not put off the poll of the others forever.
-            if streams:
-                retry_at = now() + _PAUSE_AFTER_FAILURE_SECONDS + background_delay(retry_after)
+            retry_at = now() + _PAUSE_AFTER_FAILURE_SECONDS + background_delay(retry_after)
         for topic, state in reads:
             state.set_result(states.get(topic))
         for stream in streams:

@@ -73,6 +73,11 @@ class Sender:
         self._paid_until = -math.inf
         _senders.add(self)
 
+    @property
+    def streams(self) -> list[Stream]:
+        with self._changed:
+            return list(self._streams)
+
     def open(self, stream: Stream) -> None:
         with self._changed:
             if self._thread is None:
@@ -109,7 +114,7 @@ class Sender:
         with self._changed:
             stream.answer.finish(stream.result())
             stream.ended_at = min(stream.ended_at, now())
-            if stream.answer.has_started:
+            if stream.answer.has_started or stream.is_response:
                 self._hurry(stream)
             else:
                 self._remove(stream, None)
@@ -119,8 +124,7 @@ class Sender:
         """Ends the running answers as failed. Waits up to the timeout for `on_end`, and again until pages are told."""
         if os.getpid() != self._process_id:
             return
-        with self._changed:
-            streams = list(self._streams)
+        streams = self.streams
         for stream in streams:
             stream.handle_close()
             # The iterator may block for a long time, and nothing else has to come first.

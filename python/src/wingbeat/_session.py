@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any, Protocol
 
 from wingbeat import _operations as operations
-from wingbeat._call import MAX_CALLS, MAX_REMOVALS, BackgroundCall, Call
+from wingbeat._call import PLACES, BackgroundCall, Call
 from wingbeat._clock import now
 from wingbeat._error import WingbeatError
 from wingbeat._health import Health
@@ -41,14 +41,13 @@ class Session:
         self.transport = Transport(settings)
         self.sender = Sender(partial(_send_pieces, self.health, self.transport), settings.timeout)
         self.poller = Poller(partial(_read_states, self.health, self.transport))
-        self._calls = _Places(MAX_CALLS)
-        self._removals = _Places(MAX_REMOVALS)
+        self._places = {lane: _Places(count) for lane, count in PLACES.items()}
 
     def run(self, operation: Operation[Result]) -> Result:
         call = Call(self.health, operation, now())
         if call.is_done:
             return call.result
-        places = self._removals if call.request.is_removal else self._calls
+        places = self._places[call.request.lane]
         has_waited = places.take()
         try:
             call.begin(now(), has_waited=has_waited)

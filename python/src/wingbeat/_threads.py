@@ -1,15 +1,20 @@
 """The background threads that all `Api` objects of a process share. They end when idle, and never delay an exit."""
 
+import asyncio
 import math
 import queue
 import threading
 from collections import deque
 from collections.abc import Callable
+from concurrent.futures import Future
+from typing import TypeVar
 
 from wingbeat._clock import now
 from wingbeat._process import PerProcess
 
 _IDLE_SECONDS = 1
+
+_Result = TypeVar("_Result")
 
 
 class Workers:
@@ -97,3 +102,27 @@ class Alarms:
 
 workers = PerProcess(Workers)
 alarms = PerProcess(Alarms)
+
+
+def in_worker(function: Callable[[], _Result]) -> asyncio.Future[_Result]:
+    """Like `asyncio.to_thread`, but never waits for the application's thread pool."""
+    result: Future[_Result] = Future()
+    result.set_running_or_notify_cancel()
+
+    def job() -> None:
+        try:
+            result.set_result(function())
+        except Exception as error:  # noqa: BLE001 - The caller gets it.
+            result.set_exception(error)
+
+    workers.get().start(job, lambda: None)
+    return asyncio.wrap_future(result)
+
+
+def has_event_loop() -> bool:
+    """Whether an event loop is running in this thread."""
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True

@@ -144,8 +144,8 @@ class _Fake:
 
     def _record(self, topic: str, event: str, payload: Any) -> None:
         self.messages.append({"topic": topic, "event": event, "payload": payload or {}})
-        # Only an ask, a Stop or a first piece can end another attempt.
-        if event == "piece" and payload and not payload.get("n"):
+        # Only an ask, a Stop, or a first or last piece can end another attempt.
+        if event == "piece" and payload and (not payload.get("n") or "end" in payload):
             self._answers.handle_change(topic)
 
 
@@ -154,7 +154,11 @@ class _Answers:
 
     def __init__(self, fake: _Fake) -> None:
         self._fake = fake
-        self.streams: list[Stream] = []
+        self._streams: list[Stream] = []
+
+    @property
+    def streams(self) -> list[Stream]:
+        return self._streams.copy()
 
     def read(self, topic: str) -> Future[State | None]:
         state: Future[State | None] = running_future()
@@ -165,18 +169,19 @@ class _Answers:
         stream.handle_state(self._fake._state(stream.topic))
 
     def handle_change(self, topic: str) -> None:
-        for stream in self.streams.copy():
-            if stream.topic == topic and stream.answer.has_started:
+        for stream in self.streams:
+            if stream.topic == topic:
                 self.watch(stream)
 
     def open(self, stream: Stream) -> None:
         if failure := self._fake._take_failure():
             stream.done.set_result(failure)
-        else:
-            self.streams.append(stream)
+        self._streams.append(stream)
 
     def start(self, stream: Stream) -> None:
         self._send(stream)
+        # The state may have changed since the first check, and no poll follows.
+        self.watch(stream)
 
     def write(self, stream: Stream, chunk: Chunk) -> None:
         stream.answer.write(chunk, 0)
@@ -186,13 +191,14 @@ class _Answers:
         with self._fake._lock:
             stream.answer.finish(stream.result())
             self._send(stream)
-            if stream in self.streams:
-                self.streams.remove(stream)
+            if stream in self._streams:
+                self._streams.remove(stream)
+            if not stream.done.done():
                 stream.done.set_result(stream.closed_error)
         return stream.done
 
     def close(self) -> None:
-        for stream in self.streams.copy():
+        for stream in self.streams:
             stream.handle_close()
             if not stream.has_on_end and stream.answer.has_started:
                 self.finish(stream)
