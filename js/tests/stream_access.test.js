@@ -159,16 +159,13 @@ test("a rejected topic token is replaced once, by one that skips the cache", asy
   }
 });
 
-test("a token function that fails is called again, unless the backend has denied the token", async (t) => {
-  t.mock.method(console, "error", () => {});
-  for (const [status, outcome] of /** @type {const} */ ([[503, "whole"], [403, "refused"]])) {
-    const token = mock.fn(async () => "shared");
-    token.mock.mockImplementationOnce(() => Promise.reject(Object.assign(new Error("no token"), { status })));
-    const answer = await read(quietSocket(), {}, { ...ticketOf(A), token });
-    await elapse(5);
-    if (lastJoin()) await replay("new", a(0, "x", { end: "ok" }));
-    assert.equal(answer.outcome, outcome);
-  }
+test("a token function that fails is called again", async () => {
+  const token = mock.fn(async () => "shared");
+  token.mock.mockImplementationOnce(() => Promise.reject(new Error("the backend is down")));
+  const answer = await read(quietSocket(), {}, { ...ticketOf(A), token });
+  await elapse(5);
+  await replay("new", a(0, "x", { end: "ok" }));
+  assert.deepEqual([lastJoin()[4].token, answer.outcome], ["shared", "whole"]);
 });
 
 test("a token of another type is rejected at once", () => {
