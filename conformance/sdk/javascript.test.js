@@ -8,6 +8,7 @@ import { test } from "node:test";
 import { inspect, promisify } from "node:util";
 
 import { Api as WebApi } from "../../js/backend.js";
+import { FakeApi } from "../../js/backend/testing.js";
 import { AnswerFailed, Api, signToken, WingbeatError } from "../../js/backend-node.js";
 import { limit } from "../kit/wait.js";
 import { API_KEY, SECRET, serve } from "../standalone/server.js";
@@ -69,7 +70,9 @@ test("after Stop, an SDK finishes before onEnd, and its error is no failure", li
   const ticket = await api.beginAnswer("answer:1");
   const steps = [];
   async function* sdk(signal) {
-    await Promise.all([api.stopAnswer(ticket), once(signal, "abort")]);
+    const aborted = once(signal, "abort");
+    api.stopAnswer(ticket);
+    await aborted;
     yield "the SDK's abort event";
     steps.push("onFinish");
     throw new AnswerFailed("model");
@@ -93,6 +96,49 @@ test("with the web APIs, answers share no request, which an edge runtime would f
   await Promise.all([1, 2, 3].map((n) => api.stream(`answer:${n}`, ["a"])));
   assert.deepEqual(gateway.polls.map(({ json }) => json.topics.length), [1, 1, 1]);
   for (const { json } of gateway.requests) assert.equal(new Set(json.messages.map(({ topic }) => topic)).size, 1);
+});
+
+test("on Cloudflare, the entry for Node.js shares no request either", limit, async (t) => {
+  const { gateway } = await setUp(t);
+  t.mock.getter(navigator, "userAgent", () => "Cloudflare-Workers");
+  const api = new Api(gateway.url, API_KEY, { timeoutMs: 60_000 });
+  await Promise.all([1, 2, 3].map((n) => api.stream(`answer:${n}`, ["a"])));
+  assert.deepEqual(gateway.polls.map(({ json }) => json.topics.length), [1, 1, 1]);
+});
+
+test("a response waits for no timer and no request", async (t) => {
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  t.mock.method(globalThis, "fetch", () => new Promise(() => {}));
+  const api = new WebApi("http://127.0.0.1:4000", API_KEY);
+  const onEnd = t.mock.fn();
+  const body = api.respond("answer:1", ["a", "\ud83e", "\udd8b"], { onEnd });
+  assert.equal(await new Response(body).text(), "a🦋");
+  assert.equal(onEnd.mock.callCount(), 1);
+});
+
+test("waitUntil gets a promise that outlasts the last piece, and never rejects", limit, async (t) => {
+  const { gateway, api } = await setUp(t);
+  const log = t.mock.method(console, "error", () => {});
+  const error = new Error("the model is down");
+  for (const onError of [undefined, () => Promise.reject(error)]) {
+    await new Promise((waitUntil) => api.respond("answer:1", () => Promise.reject(error), { onError, waitUntil }));
+    assert.equal(gateway.requests.splice(0).at(-1).json.messages.at(-1).payload.end, "failed");
+  }
+  assert.deepEqual(log.mock.calls.map((call) => call.arguments.at(-1)), [error, error]);
+});
+
+test("respond rejects an option that is no function before it calls the model", () => {
+  const respond = (options) => new FakeApi().respond("answer:1", assert.fail, options);
+  assert.throws(() => respond({ waitUntil: Promise.resolve() }), /waitUntil as a function/);
+  assert.throws(() => respond({ onFinish() {} }), /found onFinish/);
+});
+
+test("a test that has read the fake's response finds the whole answer, even with fake timers", async (t) => {
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  const fake = new FakeApi();
+  const reader = fake.respond("answer:1", ["a", "b"]).getReader();
+  while (!(await reader.read()).done);
+  assert.deepEqual([fake.streamed("answer:1"), fake.ending("answer:1")], ["ab", { end: "ok", reason: null }]);
 });
 
 test("an id is never rounded, and a payload never emptied", limit, async (t) => {

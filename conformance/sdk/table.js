@@ -14,6 +14,7 @@ import { FAKE } from "./cases/fake.js";
 import { OUTAGES } from "./cases/outages.js";
 import { PACE, SHARING } from "./cases/pace.js";
 import { RACES } from "./cases/races.js";
+import { OFFLINE_STOPS, RESPONSES, RESPONSE_OUTAGES } from "./cases/responses.js";
 import { RETRIES } from "./cases/retries.js";
 import { STREAMS } from "./cases/streams.js";
 import { TOKENS } from "./cases/tokens.js";
@@ -29,6 +30,10 @@ export function testTable(tested) {
   testCases(tested, {
     ...STREAMS,
     ...RACES,
+    ...RESPONSE_OUTAGES,
+    ...(tested.usesFetch ? {} : OFFLINE_STOPS),
+    ...RESPONSES,
+    ...withFake(RESPONSES),
     ...ANSWERS,
     ...withFake(ANSWERS),
     ...(tested.isSynchronous ? {} : { ...INTERRUPTIONS, ...withFake(INTERRUPTIONS) }),

@@ -8,7 +8,7 @@ export const OK = { end: "ok", reason: null };
 export const STOPPED = { end: "stopped", reason: "user" };
 export const SUPERSEDED = { end: "stopped", reason: "superseded" };
 export const REPLACED = { end: "failed", reason: "superseded" };
-const CANCELLED = { end: "failed", reason: "cancelled" };
+export const CANCELLED = { end: "failed", reason: "cancelled" };
 
 /** An ID from a clock that is far ahead. */
 export const FUTURE_ID = "f000000000000000000a";
@@ -50,8 +50,8 @@ export async function complete(api, ticket, text = "whole") {
 }
 
 /**
- * Repeats a case that needs the worker's check of the state. A worker waits only briefly for that, so on a busy machine
- * it may go on without it.
+ * Repeats a case that needs the worker's last check of the state. A worker waits only briefly for that, so on a busy
+ * machine it may go on without it.
  * @param {() => Promise<void>} run
  */
 export function untilCheckIsInTime(run) {
@@ -64,13 +64,11 @@ export function untilCheckIsInTime(run) {
  * @param {unknown} ticket
  * @param {object} ending
  */
-export function assertNeedless(api, ticket, ending) {
-  return untilCheckIsInTime(async () => {
-    const stream = api.stream(ticket, RECORD);
-    stream.end().catch(() => {});
-    assert.deepEqual(await stream.result, ending);
-    assert.deepEqual(await stream.log(), []);
-  });
+export async function assertNeedless(api, ticket, ending) {
+  const stream = api.stream(ticket, RECORD);
+  stream.end().catch(() => {});
+  assert.deepEqual(await stream.result, ending);
+  assert.deepEqual(await stream.log(), []);
 }
 
 /** @type {import("../scene.js").Cases} */

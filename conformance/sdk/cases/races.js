@@ -6,9 +6,9 @@ import { Broker } from "../../kit/brokers.js";
 import { holdAddress } from "../../kit/port.js";
 import { eventually } from "../../kit/wait.js";
 import { api as callDirectly, serve } from "../../standalone/server.js";
-import { forward, hang, page, refuse } from "../gateway.js";
+import { forward, hang, page, refuse, slowly } from "../gateway.js";
 import { begin, complete, FUTURE_ID, OK, RECORD, REPLACED, STOPPED, SUPERSEDED } from "./answers.js";
-import { untilCheckIsInTime, winner } from "./answers.js";
+import { assertNeedless, untilCheckIsInTime, winner } from "./answers.js";
 
 /** Answers each poll with the same state. @param {object | null} state @returns {import("../gateway.js").Answer} */
 function reporting(state) {
@@ -33,6 +33,20 @@ async function cluster(t) {
 
 /** @param {{ url: string }} node @param {string} topic */
 const stateAt = async (node, topic) => (await callDirectly(node, "answers", { topics: [topic] })).answers[0];
+
+/**
+ * Starts a job whose checks fail until its timeout has passed, and it has called the model.
+ * @param {import("../driver.js").Driver} driver
+ * @param {import("../gateway.js").Gateway} gateway
+ * @param {unknown} ticket
+ */
+async function startWithoutState(driver, gateway, ticket) {
+  gateway.onPoll = page(502);
+  const stream = (await driver.open(gateway.url, { timeoutMs: 5000 })).stream(ticket, RECORD);
+  await stream.babble();
+  gateway.onPoll = forward;
+  return stream;
+}
 
 /** @type {import("../scene.js").Cases} */
 export const RACES = {
@@ -99,12 +113,10 @@ export const RACES = {
 
   async "a retry wins even if its clock is behind that of the dead worker"({ api, chat, recordPieces }) {
     const pieces = await recordPieces(chat);
-    await untilCheckIsInTime(async () => {
-      const ticket = await api.call("beginAnswer", chat);
-      await api.call("broadcast", chat, "piece", { answer: ticket.answer, attempt: FUTURE_ID, n: 0, text: "first" });
-      await complete(api, ticket, "second");
-      assert.deepEqual(winner(await pieces()), { text: "second", ...OK });
-    });
+    const ticket = await api.call("beginAnswer", chat);
+    await api.call("broadcast", chat, "piece", { answer: ticket.answer, attempt: FUTURE_ID, n: 0, text: "first" });
+    await complete(api, ticket, "second");
+    assert.deepEqual(winner(await pieces()), { text: "second", ...OK });
   },
 
   async "a zombie whose first piece arrives last changes nothing, and quits"(scene) {
@@ -143,7 +155,8 @@ export const RACES = {
     const lower = "0".repeat(20);
     const states = [
       { answer: lower, attempt: FUTURE_ID, ...STOPPED },
-      { answer: ticket.answer, attempt: lower, ...OK },
+      { answer: lower, attempt: FUTURE_ID, ...OK },
+      { answer: ticket.answer, attempt: lower, end: "failed", reason: "error" },
       { answer: ticket.answer, end: "failed", reason: "lost" },
       null,
     ];
@@ -196,14 +209,36 @@ export const RACES = {
     assert.deepEqual(log, ["started", "closed", OK]);
   },
 
-  async "a job whose first check is too slow learns of a Stop from its first poll"({ api, gateway, chat }) {
+  async "a job that is delivered again waits for a slow first check"({ api, gateway, chat }) {
+    const ticket = await api.call("beginAnswer", chat);
+    await complete(api, ticket);
+    gateway.onPoll = slowly(1000);
+    await assertNeedless(api, ticket, OK);
+  },
+
+  async "a job that is delivered again repeats a first check that fails"({ api, gateway, chat }) {
+    const ticket = await api.call("beginAnswer", chat);
+    await complete(api, ticket);
+    const failures = [page(502), refuse(429, "rate_limited"), page(404)];
+    gateway.onPoll = (exchange) => (failures.shift() ?? forward)(exchange);
+    await assertNeedless(api, ticket, OK);
+  },
+
+  async "a job that starts without the state learns of a Stop from its first poll"({ api, driver, gateway, chat }) {
     const ticket = await api.call("beginAnswer", chat);
     await api.call("stopAnswer", chat);
-    gateway.onPoll = hang;
-    const stream = api.stream(ticket, RECORD);
-    await stream.babble();
-    gateway.onPoll = forward;
-    for (const poll of gateway.polls) if (!poll.response.writableEnded) forward(poll);
+    const stream = await startWithoutState(driver, gateway, ticket);
     assert.deepEqual(await stream.result, STOPPED);
+    assert.deepEqual(await stream.log(), ["started", "closed", STOPPED]);
+  },
+
+  async "a job that starts without the state never replaces a complete answer"({ api, driver, gateway, chat, server }) {
+    const ticket = await api.call("beginAnswer", chat);
+    await complete(api, ticket);
+    const before = await stateAt(server, chat);
+    const stream = await startWithoutState(driver, gateway, ticket);
+    assert.deepEqual(await stream.result, REPLACED);
+    assert.deepEqual(await stream.log(), ["started", "closed"]);
+    assert.deepEqual(await stateAt(server, chat), before);
   },
 };
