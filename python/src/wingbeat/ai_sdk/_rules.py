@@ -30,7 +30,8 @@ class Changes:
 
 def latest_answer(messages: list[Message]) -> str | None:
     """Returns None for an empty chat, or one from before Wingbeat."""
-    return _metadata(messages[-1]).get("answer") if messages else None
+    metadata = _metadata(messages[-1]) if messages else {}
+    return metadata.get("answer") if "ending" in metadata else None
 
 
 def is_running(message: Message) -> bool:
