@@ -2,17 +2,20 @@
 
 import asyncio
 import json
+import re
 import sys
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
-from wingbeat import AsyncApi
+from wingbeat import Api, AsyncApi
 
 PROBE_SECONDS = 0.05
 TICK_SECONDS = 0.01
 
 api = AsyncApi(sys.argv[1], sys.argv[2])
+blocking_api = Api(sys.argv[1], sys.argv[2])
+respond_delays: list[float] = []
 
 # The answers that go on at the same tick share a timer, as in `model.js`. A timer for each word would take a core.
 ticks: dict[int, asyncio.Future[None]] = {}
@@ -35,12 +38,67 @@ async def model(job: dict[str, Any]) -> AsyncIterator[str]:
     for index in range(job["words"]):
         if index:
             await later(job["gapMs"] / 1000)
-        stamp = time.monotonic_ns() // 10_000
-        yield f'{image}data: {{"type":"text-delta","id":"0123456789abcdef","delta":"{stamp}"}}\n\n'
+        yield image + word()
+
+
+def blocking_model(job: dict[str, Any]) -> Iterator[str]:
+    yield 'data: {"type":"start"}\n\n'
+    time.sleep(job["thinkMs"] / 1000)
+    yield 'data: {"type":"text-start"}\n\n'
+    for _ in range(job["words"]):
+        yield word()
+        time.sleep(job["gapMs"] / 1000)
+
+
+def word() -> str:
+    return f'data: {{"type":"text-delta","id":"0123456789abcdef","delta":"{time.monotonic_ns() // 10_000}"}}\n\n'
+
+
+class Stopwatch:
+    """Adds the time until the model starts to the time that its first word takes to reach the body's reader."""
+
+    def __init__(self) -> None:
+        self._called_at = time.monotonic()
+        self._start_seconds: float | None = None
+
+    def handle_start(self) -> None:
+        self._start_seconds = time.monotonic() - self._called_at
+
+    def handle_chunk(self, chunk: bytes) -> None:
+        if self._start_seconds is not None and (stamp := re.search(rb'"delta":"(\d+)"', chunk)):
+            respond_delays.append((self._start_seconds + time.monotonic()) * 1000 - int(stamp[1]) / 100)
+            self._start_seconds = None
+
+
+async def respond(job: dict[str, Any], topic: str) -> None:
+    async def chunks() -> AsyncIterator[str]:
+        stopwatch.handle_start()
+        async for chunk in model(job):
+            yield chunk
+
+    stopwatch = Stopwatch()
+    async for chunk in api.respond(topic, chunks(), on_end=lambda _: None):
+        stopwatch.handle_chunk(chunk)
+
+
+def respond_blocking(job: dict[str, Any], topic: str) -> None:
+    def chunks() -> Iterator[str]:
+        stopwatch.handle_start()
+        yield from blocking_model(job)
+
+    stopwatch = Stopwatch()
+    for chunk in blocking_api.respond(topic, chunks(), on_end=lambda _: None):
+        stopwatch.handle_chunk(chunk)
 
 
 async def answer(job: dict[str, Any], topic: str) -> None:
-    await api.stream(await api.begin_answer(topic), model(job), on_end=lambda _: None)
+    match job.get("respond"):
+        case "async":
+            await respond(job, topic)
+        case "blocking":
+            await asyncio.to_thread(respond_blocking, job, topic)
+        case _:
+            await api.stream(await api.begin_answer(topic), model(job), on_end=lambda _: None)
 
 
 async def probe(topic: str) -> None:
@@ -70,4 +128,5 @@ with asyncio.Runner() as runner:
     for line in sys.stdin:
         before = time.process_time()
         runner.run(run(json.loads(line)))
-        print(json.dumps({"cpuMs": (time.process_time() - before) * 1000}), flush=True)
+        print(json.dumps({"cpuMs": (time.process_time() - before) * 1000, "respondDelays": respond_delays}), flush=True)
+        respond_delays.clear()

@@ -12,6 +12,7 @@ import { createInterface } from "node:readline";
  * @property {number} gapMs between two words
  * @property {number} [imageBytes] the size of an image that comes with each word
  * @property {string} [probeTopic] gets an ordinary broadcast every 50 ms
+ * @property {"async" | "blocking"} [respond] uses `respond`; only Python has a blocking kind
  */
 
 /** All processes of a machine share this clock. */
@@ -57,12 +58,17 @@ export function model({ thinkMs, words, gapMs, imageBytes }) {
   });
 }
 
-/** Runs each job from the standard input, and prints its CPU time. @param {(job: Job) => Promise<unknown>} run */
+/**
+ * Runs each job from the standard input, and prints its CPU time, with the delays that `respond` has added.
+ * @param {(job: Job, respondDelays: number[]) => Promise<unknown>} run
+ */
 export async function serveJobs(run) {
   for await (const line of createInterface({ input: process.stdin })) {
     const before = process.cpuUsage();
-    await run(JSON.parse(line));
+    /** @type {number[]} */
+    const respondDelays = [];
+    await run(JSON.parse(line), respondDelays);
     const { user, system } = process.cpuUsage(before);
-    console.log(JSON.stringify({ cpuMs: (user + system) / 1000 }));
+    console.log(JSON.stringify({ cpuMs: (user + system) / 1000, respondDelays }));
   }
 }

@@ -1,6 +1,6 @@
 // Measures what streaming through Wingbeat adds to a model's answer, in both languages, and checks the bounds.
 //
-//   WINGBEAT_BINARY=target/release/wingbeat node bench/answers/run.js [word] [chunk] [cpu] [crowd]
+//   WINGBEAT_BINARY=target/release/wingbeat node bench/answers/run.js [word] [respond] [chunk] [cpu] [crowd]
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
@@ -15,12 +15,13 @@ import { fetchAnswers, joinTopics } from "./pages.js";
 
 const KEY = "the-api-key-of-the-benchmark";
 const MAX_FIRST_WORD_MS = 10;
+const MAX_RESPOND_MS = 2;
 const MAX_LARGE_CHUNK_MS = 200;
 const MAX_CPU_SHARE = 0.5;
 const MAX_BROADCAST_MS = 250;
 
 /** @typedef {Omit<import("./model.js").Job, "topics"> & { answers: number, isOwnWarmUp?: boolean }} Load */
-/** @typedef {{ cpuMs: number, delays: number[], probes: number[] }} Result */
+/** @typedef {{ cpuMs: number, delays: number[], probes: number[], respondDelays: number[] }} Result */
 
 /** @param {string} name */
 const script = (name) => fileURLToPath(new URL(name, import.meta.url));
@@ -37,6 +38,22 @@ const MEASUREMENTS = {
     for (const [name, command] of Object.entries(PACKAGES)) {
       const { delays } = await withWingbeat(command, load, 1);
       report(`first word, median, ${name}`, quantile(delays, 0.5), "ms", MAX_FIRST_WORD_MS);
+    }
+  },
+
+  async respond() {
+    // The answers don't overlap, so each also pays for starting the package's timers and threads.
+    const load = { answers: 25, rampMs: 10_000, thinkMs: 50, words: 2, gapMs: 20, isOwnWarmUp: true };
+    /** @type {[string, string[], Load["respond"]][]} */
+    const kinds = [
+      ["Node.js", PACKAGES["Node.js"], "async"],
+      ["Python, AsyncApi", PACKAGES.Python, "async"],
+      ["Python, Api", PACKAGES.Python, "blocking"],
+    ];
+    for (const [name, command, respond] of kinds) {
+      const { respondDelays } = await withWingbeat(command, { ...load, respond });
+      assert.equal(respondDelays.length, load.answers, "a response is missing");
+      report(`first word of respond, median, ${name}`, quantile(respondDelays, 0.5), "ms", MAX_RESPOND_MS);
     }
   },
 
