@@ -61,9 +61,12 @@ class Ask(BaseModel):
 
 
 def open_chat(user: str, chat: str) -> AsyncStoredChat:
-    load = partial(to_thread, store.load, user, chat)
-    save = partial(to_thread, store.save, user, chat)
-    return stored_chat(api, f"answer:{user}:{chat}", load=load, save=save)
+    return stored_chat(
+        api,
+        f"answer:{user}:{chat}",
+        load=lambda: to_thread(store.load, user, chat),
+        save=lambda version, messages: to_thread(store.save, user, chat, version, messages),
+    )
 
 
 @app.get("/api/chats")
