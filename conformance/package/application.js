@@ -17,9 +17,18 @@ export async function installFolder(folder = "./vendor/wingbeat") {
   return install(home, folder);
 }
 
-/** Installs the tarball of `cargo xtask pack`. Returns the application's folder. */
-export async function installTarball() {
-  return install(await create(), variable("WINGBEAT_PACKAGE"));
+/**
+ * Installs the tarball of `cargo xtask pack`. Returns the application's folder.
+ * @param {Record<string, string>} [versions] by name; the application already has empty packages with these versions
+ */
+export async function installTarball(versions = {}) {
+  const home = await create();
+  for (const [name, version] of Object.entries(versions)) {
+    await mkdir(join(home, "vendor", name), { recursive: true });
+    await writeFile(join(home, "vendor", name, "package.json"), JSON.stringify({ name, version }));
+    await install(home, `./vendor/${name}`);
+  }
+  return install(home, variable("WINGBEAT_PACKAGE"));
 }
 
 /** Creates the application in a temporary folder of its own, which the test has to remove. */

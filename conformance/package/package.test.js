@@ -27,6 +27,7 @@ before(async () => {
   home = await installFolder();
   await symlink(beside("../node_modules/react"), join(home, "node_modules/react"));
   await mkdir(join(home, "node_modules/@types"));
+  for (const name of ["ai", "@ai-sdk"]) await symlink(beside(`../node_modules/${name}`), join(home, "node_modules", name));
   await symlink(beside("../node_modules/@types/react"), join(home, "node_modules/@types/react"));
   entry = await realpath(join(home, "node_modules/wingbeat/wingbeat.js"));
 });
@@ -110,6 +111,44 @@ test("loads as CommonJS where require cannot load ES modules, as in Jest", async
     const { stdout } = await run("node", ["--no-require-module", "--print", `Object.keys(require("${name}")).sort().join()`], { cwd: home });
     assert.equal(stdout.trim(), Object.keys(await import(pathToFileURL(join(dirname(entry), file)))).join());
   }
+});
+
+test("loads its entries for the AI SDK in both formats, with the AnswerFailed of the backend", async () => {
+  const code = `const { useLiveChat } = require("./node_modules/wingbeat/ai-sdk.cjs");
+    const { storedChat } = require("./node_modules/wingbeat/ai-sdk/backend.cjs");
+    const { FakeApi } = require("./node_modules/wingbeat/backend/testing.cjs");
+    const { AnswerFailed } = require("./node_modules/wingbeat/backend-node.cjs");`;
+  const imports = `import { useLiveChat } from "wingbeat/ai-sdk";
+    import { storedChat } from "wingbeat/ai-sdk/backend";
+    import { FakeApi } from "wingbeat/backend/testing";
+    import { AnswerFailed } from "wingbeat/backend";`;
+  const use = `let messages = [];
+    const chat = storedChat(new FakeApi(), "answer:1", { load: () => ({ messages }), save: (_, next) => Boolean((messages = next)) });
+    const message = { id: "q", role: "user", parts: [{ type: "text", text: "Why?" }] };
+    chat.ask({ seen: null, message }, () => Promise.reject(new AnswerFailed("credits")))
+      .then((response) => response.text())
+      .then(() => console.log(typeof useLiveChat, messages[1].metadata.ending.reason));`;
+  for (const [type, start] of [["commonjs", code], ["module", imports]]) {
+    const { stdout } = await run("node", [`--input-type=${type}`, "--eval", start + use], { cwd: home });
+    assert.equal(stdout, "function credits\n", type);
+  }
+});
+
+test("has types for the AI SDK that keep an application's own message type", async () => {
+  for (const file of ["chat.mts", "chat.cts"]) await cp(beside("chat.ts"), join(home, file));
+  // The SDK's own declarations need packages that it doesn't install.
+  const options = ["--noEmit", "--strict", "--target", "es2022", "--skipLibCheck", "--types", ""];
+  for (const [module, ...files] of [["nodenext", "chat.mts", "chat.cts"], ["preserve", "chat.mts"]]) {
+    const tsc = run(beside("../node_modules/.bin/tsc"), [...options, "--module", module, ...files], { cwd: home });
+    await tsc.catch(({ stdout }) => assert.fail(`${module}: ${stdout}`));
+  }
+});
+
+test("has one copy of wingbeat/stream in a page that also uses the AI SDK, and none of the backend", async () => {
+  await writeFile(join(home, "page.js"), 'export * from "wingbeat/ai-sdk"; export * from "wingbeat/stream";');
+  const options = ["page.js", "--no-comments", "--external", "ai,@ai-sdk/react,react"];
+  const { stdout } = await run(beside("../node_modules/.bin/rolldown"), options, { cwd: home });
+  assert.deepEqual(["function watchAnswers", "idempotency-key"].map((mark) => stdout.split(mark).length - 1), [1, 0]);
 });
 
 test("gives a backend Node's modules, except on an edge runtime", async () => {
@@ -218,6 +257,14 @@ test("has the same files in its tarball", async (t) => {
   const other = await installTarball();
   t.after(() => rm(dirname(other), { recursive: true }));
   await run("diff", ["--recursive", dirname(entry), join(other, "node_modules/wingbeat")]);
+});
+
+test("installs beside each version of the AI SDK that its manual names", async (t) => {
+  for (const [ai, react] of [["6.0.0", "3.0.0"], ["7.0.0", "4.0.0"]]) {
+    const other = await installTarball({ ai, "@ai-sdk/react": react });
+    t.after(() => rm(dirname(other), { recursive: true }));
+    assert.ok((await readdir(join(other, "node_modules"))).includes("wingbeat"));
+  }
 });
 
 test("knows the generated types, and agrees with the server on which values fit them", async () => {

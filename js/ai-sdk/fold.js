@@ -12,7 +12,7 @@ import { createUIMessageStream } from "ai";
  * @returns {Promise<Message>}
  */
 export async function fold(message, chunks) {
-  let folded = message;
+  let folded;
   const onEnd = (/** @type {{ responseMessage: any }} */ { responseMessage }) => {
     folded = responseMessage;
   };
@@ -25,5 +25,7 @@ export async function fold(message, chunks) {
     onEnd,
   });
   await stream.pipeTo(new WritableStream());
+  // Version 6 has no `onEnd`. The package allows that version for the sake of `wingbeat/stream`.
+  if (!folded) throw new Error("expected version 7 of the package `ai`, found an earlier one");
   return JSON.parse(JSON.stringify(folded));
 }

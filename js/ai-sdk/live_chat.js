@@ -123,7 +123,7 @@ export class LiveChat {
     const { metadata, abortSignal } = request;
     // The SDK repeats the metadata of `#follow` in the automatic request after it.
     const isFollowing = metadata instanceof Reading && !metadata.signal.aborted;
-    const reading = isFollowing ? metadata : this.#newReading();
+    const reading = isFollowing ? metadata : this.#newReading("asker");
     abortSignal?.addEventListener("abort", () => reading.cut());
     if (!isFollowing) this.#ask(reading, { ...request, metadata: metadata instanceof Reading ? undefined : metadata });
     return reading.stream;
@@ -190,14 +190,15 @@ export class LiveChat {
 
   /** Unlike `resumeStream`, `sendMessage` continues the stored message in every version of the SDK. @param {Message} message */
   #follow(message) {
-    const reading = this.#newReading();
+    const reading = this.#newReading("follower");
     this.#state = { name: "reading", reading };
     this.#readTopic(reading);
     this.settings.chat.sendMessage(undefined, { messageId: message.id, metadata: reading });
   }
 
-  #newReading() {
-    return new Reading({
+  /** @param {"asker" | "follower"} role */
+  #newReading(role) {
+    return new Reading(role, {
       onName: (answer) => this.#handleName(answer),
       onChunk: () => this.#loadLater(),
       onEnd: (outcome) => this.#handleReadingEnd(outcome),

@@ -11,7 +11,8 @@ import { NAME_CHUNK } from "./chunks.js";
  * @property {(outcome: Outcome) => void} onEnd
  */
 /**
- * `whole` means that the answer has finished and is stored. `failed` is possible only before the answer has a name.
+ * `whole` means that the answer has finished and is stored. `failed` means that the request has failed before the
+ * answer's first chunk. No other error of a source reaches the SDK.
  * @typedef {"whole" | "cut" | "failed"} Outcome
  */
 
@@ -34,6 +35,7 @@ export class Reading {
       this.cut();
     },
   });
+  #role;
   #listener;
   #sources = 0;
   #chunks = 0;
@@ -41,8 +43,13 @@ export class Reading {
   #verdict;
   #isStopped = false;
 
-  /** @param {Listener} listener */
-  constructor(listener) {
+  /**
+   * @param {"asker" | "follower"} role Only the tab that has asked gets the model's error. Others get just the ending,
+   *   as after a reload.
+   * @param {Listener} listener
+   */
+  constructor(role, listener) {
+    this.#role = role;
     this.#listener = listener;
   }
 
@@ -67,7 +74,8 @@ export class Reading {
       error = thrown;
     }
     this.#sources -= 1;
-    if (this.#sources === 0) this.#end(error && this.#chunks === 0 ? "failed" : "cut", error);
+    const hasRequestFailed = error && this.#role === "asker" && this.#chunks === 0;
+    if (this.#sources === 0) this.#end(hasRequestFailed ? "failed" : "cut", error);
     return error;
   }
 
@@ -97,9 +105,9 @@ export class Reading {
     if (this.signal.aborted) return;
     this.#abort.abort();
     this.#listener.onEnd(outcome);
-    const hasErrorChunk = this.#verdict?.type === "error";
-    if (hasErrorChunk) this.#output?.enqueue(this.#verdict);
-    if (hasErrorChunk || outcome === "whole") this.#output?.close();
+    const reportsError = this.#verdict?.type === "error" && this.#role === "asker";
+    if (reportsError) this.#output?.enqueue(this.#verdict);
+    if (reportsError || outcome === "whole") this.#output?.close();
     else this.#output?.error(outcome === "failed" ? error : quietEnd());
   }
 }

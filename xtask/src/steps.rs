@@ -214,7 +214,7 @@ pub(crate) const STEPS: &[Step] = &[
         "10,000 broadcasts from gunicorn and from Celery, while two nodes are replaced")
         .needs(&[BROKERS, NPM, &[Tool::Python("conformance/workers")]]),
     Step::new("answers", MeasuresTime, |workspace| sdk::suite(workspace, "answers"),
-        "the AI chat and its page of the manual, with the AI SDK, two nodes and a real browser")
+        "AI answers with two nodes: the scenarios of useLiveChat; the AI chat and the manual in a real browser")
         .needs(&[PAGES, BROKERS, PYTHON_PACKAGE, &[
             Tool::Npm("conformance/answers"), Tool::Python("conformance/workers"),
         ]]),

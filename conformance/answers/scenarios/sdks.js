@@ -13,7 +13,6 @@ const REACT_18 = join(import.meta.dirname, "../../package/react18/node_modules")
 const ENTRIES = {
   "wingbeat/ai-sdk/backend": join(SOURCES, "ai-sdk/backend.js"),
   "wingbeat/ai-sdk": join(SOURCES, "ai-sdk.js"),
-  "wingbeat/backend/testing": join(SOURCES, "backend/testing.js"),
   "wingbeat/backend": join(SOURCES, "backend-node.js"),
   wingbeat: join(SOURCES, "wingbeat.js"),
 };

@@ -83,6 +83,7 @@ export class Tab {
 
   /** Renders a chat. @param {string} id @param {object} [more] options for `useLiveChat` */
   show(id, more) {
+    let isRendered = false;
     this.#root.render({
       topic: `answer:ann:${id}`,
       api: `/${id}`,
@@ -90,13 +91,14 @@ export class Tab {
       onError: (/** @type {Error} */ error) => this.errors.push(error.message),
       onFinish: (/** @type {{ isAbort: boolean }} */ { isAbort }) => this.finishes.push(isAbort),
       onRender: (/** @type {any} */ chat) => {
+        isRendered = true;
         this.chat = chat;
         this.renders.push(structuredClone(chat.messages));
       },
       ...this.#options,
       ...more,
     });
-    return this.until("it has loaded the chat", (chat) => chat?.id === `answer:ann:${id}` && !chat.isLoading);
+    return this.until("it has loaded the chat", (chat) => isRendered && !chat.isLoading);
   }
 
   /** @param {string} [text] @param {object} [more] */

@@ -112,7 +112,6 @@ const READING = {
     await a.show(chat.id, { socket: null });
     const call = await chat.begin(a);
     await a.show(chat.id);
-    await eventually("the tab has rendered again", ((count) => () => a.renders.length > count)(a.renders.length - 1));
     a.posts.stall();
     call.write("two ");
     await a.untilShows("one two ");
@@ -178,15 +177,12 @@ const ASKING = {
   },
   async "a question that is retried during a cold start gets one answer"(chat) {
     const a = await chat.open();
-    let sendFirst;
-    a.intercept.POST = (send) => {
-      sendFirst = () => chat.send("POST", { seen: null, message: a.chat.messages[0] }, 1);
-      return neverArrives(send);
-    };
+    a.intercept.POST = neverArrives;
     a.ask();
     await a.until("the request times out", ({ error }) => error);
     assert.deepEqual(a.takeErrors(), ["Failed to fetch"]);
-    await holdPosts([a], () => a.chat.regenerate(), sendFirst);
+    const deliverFirst = () => chat.send("POST", { seen: null, message: a.chat.messages[0] }, 1);
+    await holdPosts([a], () => a.chat.regenerate(), deliverFirst);
     await chat.reply("one");
     assert.deepEqual(chat.storedTexts, ["Why?", "one"]);
     assert.ok(a.requests.includes("POST 409"));
@@ -294,7 +290,7 @@ const ASKING = {
     await b.untilShows("one ");
     call.fail(429);
     await chat.untilSettled({ end: "failed", reason: "busy" });
-    for (const tab of [a, b]) assert.deepEqual(tab.takeErrors(), ["An error occurred."]);
+    assert.deepEqual(a.takeErrors(), ["An error occurred."]);
     assert.doesNotMatch(JSON.stringify(chat.stored), /SECRET/);
     a.chat.regenerate();
     (await chat.model.next()).finish("long", "length");
@@ -452,7 +448,8 @@ const TOOLS = {
     await a.decide(true);
     a.intercept.GET = neverArrives;
     await a.show(chat.id, { socket: null });
-    await eventually("a new watcher causes a load", async () => (await a.show(chat.id)) && a.chat.loadError);
+    await a.show(chat.id);
+    await a.until("the new socket causes a load", ({ loadError }) => loadError);
     delete a.intercept.GET;
     await a.until("a load succeeds", ({ loadError }) => !loadError);
     a.decide(true);
