@@ -47,7 +47,8 @@ export async function startExample(t, { history, env: more, cwd = EXAMPLE } = {}
 
   /** @param {number} [port] @param {{isCurrent?: boolean}} [options] `isCurrent` ignores `cwd` */
   async function startBackend(port, { isCurrent = false } = {}) {
-    const command = [PYTHON, "-m", "uvicorn", "backend.app:app", "--port", `${port ?? (await holdPort())}`];
+    const command = [PYTHON, "-m", "uvicorn", "backend.app:app", "--timeout-graceful-shutdown", "1"];
+    command.push("--port", `${port ?? (await holdPort())}`);
     const backend = new Program(command, { cwd: isCurrent ? EXAMPLE : cwd, env, isQuiet: true });
     backends.push(backend);
     return backend.untilListening(/Uvicorn running on (\S+)/);

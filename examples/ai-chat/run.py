@@ -109,7 +109,8 @@ def report_end(server: subprocess.Popen[str]) -> None:
 
 
 def run_backend(env: dict[str, str], port: int) -> int:
-    options = ["--port", str(port), "--no-access-log"]
+    # Without the timeout, uvicorn would wait for each streaming response before it lets `api.close()` end the answers.
+    options = ["--port", str(port), "--no-access-log", "--timeout-graceful-shutdown", "2"]
     with subprocess.Popen([PYTHON, "-m", "uvicorn", "backend.app:app", *options], cwd=HERE, env=env) as backend:
         try:
             return backend.wait()

@@ -49,7 +49,7 @@ export function Conversation({ user, id }: { user: string; id: string }) {
         </div>
       </div>
       <div role="alert">
-        {chat.loadError && <p>The chat can't be loaded. Trying again…</p>}
+        {chat.loadError && !chat.error && <p>The chat can't be loaded. Trying again…</p>}
         {chat.error instanceof RequestError && (
           <p>
             {chat.error.message} <button type="button" onClick={() => chat.sendMessage()}>Retry</button>

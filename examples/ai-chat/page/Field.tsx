@@ -1,6 +1,6 @@
 // The form in which the user writes or edits a question.
 
-import type { KeyboardEvent, ReactNode, SubmitEvent } from "react";
+import type { ChangeEvent, KeyboardEvent, ReactNode, SubmitEvent } from "react";
 
 const MAX_QUESTION_LENGTH = 4000;
 
@@ -19,6 +19,8 @@ export function Field({ label, text, onChange, action, canSubmit, onSubmit, chil
   const excess = question.length - MAX_QUESTION_LENGTH;
   const isReady = canSubmit && question !== "" && excess <= 0;
 
+  const change = (event: ChangeEvent<HTMLTextAreaElement>) => onChange(event.target.value);
+
   function submit(event: SubmitEvent | KeyboardEvent) {
     event.preventDefault();
     if (isReady) onSubmit(question);
@@ -31,7 +33,7 @@ export function Field({ label, text, onChange, action, canSubmit, onSubmit, chil
   return (
     <form onSubmit={submit}>
       {excess > 0 && <p role="alert">This question is too long. Remove {excess} of its {question.length} characters.</p>}
-      <textarea aria-label={label} placeholder={label} dir="auto" rows={1} value={text} onChange={(event) => onChange(event.target.value)} onKeyDown={submitOnEnter} />
+      <textarea aria-label={label} placeholder="Ask a question" dir="auto" rows={1} value={text} onChange={change} onKeyDown={submitOnEnter} />
       {children}
       <button type="submit" className="primary" disabled={!isReady}>{action}</button>
     </form>
