@@ -4,7 +4,6 @@ The cases in conformance/sdk/answer-states.json keep both in sync. A fake has no
 """
 
 from collections.abc import Callable, Iterable
-from dataclasses import replace
 from typing import Any
 
 from wingbeat._lifecycle import ID, MAX_REASON_BYTES, State
@@ -57,10 +56,10 @@ def _apply(state: State, piece: dict[str, Any]) -> State:
     if state.end == "ok":
         return state
     if "end" in piece and "n" not in piece:
-        return state if state.end == "stopped" else replace(state, end="stopped", reason=piece.get("reason"))
+        return state if state.end == "stopped" else state._replace(end="stopped", reason=piece.get("reason"))
     attempt = piece.get("attempt", "")
     if attempt < state.attempt:
         return state
     if attempt > state.attempt:
-        state = replace(state, attempt=attempt) if state.end == "stopped" else State(state.answer, attempt)
-    return state if state.end else replace(state, end=piece.get("end"), reason=piece.get("reason"))
+        state = state._replace(attempt=attempt) if state.end == "stopped" else State(state.answer, attempt)
+    return state if state.end else state._replace(end=piece.get("end"), reason=piece.get("reason"))

@@ -1,11 +1,12 @@
 """The tickets, IDs, states and endings of answers."""
 
+import contextlib
 import os
 import re
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any, Literal, NotRequired, TypeAlias, TypedDict
+from typing import Any, Literal, NamedTuple, NotRequired, TypeAlias, TypedDict
 
 from wingbeat import _names as names
 from wingbeat._arguments import SURROGATE, text, wrong_type
@@ -13,6 +14,7 @@ from wingbeat._error import AnswerFailed, WingbeatError
 
 MAX_REASON_BYTES = 256
 ID = re.compile("[0-9a-f]{20}")
+_OPTIONAL_ID = re.compile(f"{ID.pattern}|")
 # Stands for an earlier answer that the server has forgotten.
 UNKNOWN_ID = "0" * 20
 
@@ -34,8 +36,7 @@ class Ending(TypedDict):
     reason: str | None
 
 
-@dataclass(frozen=True, slots=True)
-class State:
+class State(NamedTuple):
     """The highest answer of a topic, and its highest attempt. A missing ID is empty."""
 
     answer: str
@@ -67,9 +68,10 @@ def parse_target(value: object) -> Target:
 
 def parse_states(response: Mapping[str, Any], count: int) -> list[State | None]:
     answers = response.get("answers")
-    if not isinstance(answers, list) or len(answers) != count or not all(map(_is_state, answers)):
-        raise WingbeatError("/api/answers: expected a state for each topic, found other JSON", status=200)
-    return [it and State(it["answer"], it["attempt"], it.get("end"), it.get("reason")) for it in answers]
+    if isinstance(answers, list) and len(answers) == count:
+        with contextlib.suppress(KeyError, TypeError, ValueError):
+            return [None if it is None else _state(it) for it in answers]
+    raise WingbeatError("/api/answers: expected a state for each topic, found other JSON", status=200)
 
 
 def new_id(above: str) -> str:
@@ -103,8 +105,10 @@ def _id(field: str, value: object) -> str:
     return characters
 
 
-def _is_state(value: object) -> bool:
-    match value:
-        case {"answer": str(answer), "attempt": str(attempt)}:
-            return all(it == "" or ID.fullmatch(it) for it in (answer, attempt))
-    return value is None
+def _state(fields: Any) -> State:
+    """A busy process calls this 10,000 times per second."""
+    answer = fields["answer"]
+    attempt = fields["attempt"]
+    if not (_OPTIONAL_ID.fullmatch(answer) and _OPTIONAL_ID.fullmatch(attempt)):
+        raise ValueError
+    return State(answer, attempt, fields.get("end"), fields.get("reason"))

@@ -1,5 +1,6 @@
 """Reads the states of all answers of a process from one thread, so that their workers learn when to quit."""
 
+import contextlib
 import math
 import os
 import threading
@@ -13,9 +14,11 @@ from wingbeat._lifecycle import State
 from wingbeat._names import MAX_ITEMS
 from wingbeat._outcome import background_delay
 from wingbeat._stream import Stream, running_future
+from wingbeat._threads import alarms
 
 POLL_SECONDS = 0.25
 _PAUSE_AFTER_FAILURE_SECONDS = 1
+_HEAD_START_SECONDS = 0.01
 # Reads gather after a request, for longer the more answers run. A busy process then needs no request for each.
 _GAP_SECONDS_PER_ANSWER = 0.0002
 _MAX_GAP_SECONDS = 0.02
@@ -52,10 +55,20 @@ class Poller:
     def watch(self, stream: Stream) -> None:
         """Reads the stream's state without waiting for the next poll, and then with each poll until it is done."""
         with self._changed:
-            self._ensure_thread()
             self._streams.append(stream)
             self._newcomers.append(stream)
             self._changed.notify()
+            self._ensure_thread()
+
+    def watch_soon(self, stream: Stream) -> None:
+        """Lets the model send its request first, which this thread would hold up by competing for the interpreter."""
+
+        def watch() -> None:
+            # If no thread can start now, the next stream tries again.
+            with contextlib.suppress(RuntimeError):
+                self.watch(stream)
+
+        alarms.get().set(watch, now() + _HEAD_START_SECONDS)
 
     def _ensure_thread(self) -> None:
         if not self._is_running:

@@ -37,6 +37,7 @@ class StatePoller(Protocol):
 
     def read(self, topic: str) -> Future[State | None]: ...
     def watch(self, stream: Stream) -> None: ...
+    def watch_soon(self, stream: Stream) -> None: ...
 
 
 def mirror(sender: StreamSender, poller: StatePoller, stream: Stream) -> None:
@@ -51,7 +52,7 @@ def mirror(sender: StreamSender, poller: StatePoller, stream: Stream) -> None:
         sender.start(stream)
 
     stream.begin_first_check(start)
-    poller.watch(stream)
+    poller.watch_soon(stream)
     if not stream.answer.has_started:
         timer.set(stream.end_first_check, now() + _FIRST_CHECK_SECONDS)
 

@@ -10,8 +10,9 @@ from collections.abc import Callable, Iterator
 from concurrent import futures
 from concurrent.futures import Future
 from dataclasses import dataclass, field
+from json.encoder import encode_basestring
 
-from wingbeat._answer import INTERVAL_SECONDS, Chunk
+from wingbeat._answer import INTERVAL_SECONDS, Chunk, Piece
 from wingbeat._clock import now
 from wingbeat._error import WingbeatError
 from wingbeat._json import to_json
@@ -59,7 +60,8 @@ class Sender:
         self._timeout = timeout
         self._process_id = os.getpid()
         # Guards the streams, their answers and `_thread`.
-        self._changed = threading.Condition()
+        self._lock = threading.RLock()
+        self._changed = threading.Condition(self._lock)
         self._streams: dict[Stream, None] = {}
         # The streams that wait to send a piece. They take turns, so none starves behind a large chunk or a rate limit.
         self._due: OrderedDict[Stream, None] = OrderedDict()
@@ -75,11 +77,11 @@ class Sender:
 
     @property
     def streams(self) -> list[Stream]:
-        with self._changed:
+        with self._lock:
             return list(self._streams)
 
     def open(self, stream: Stream) -> None:
-        with self._changed:
+        with self._lock:
             if self._thread is None:
                 thread = threading.Thread(target=self._run, name="wingbeat-streams", daemon=True)
                 thread.start()
@@ -87,7 +89,7 @@ class Sender:
             self._streams[stream] = None
 
     def start(self, stream: Stream) -> None:
-        with self._changed:
+        with self._lock:
             self._hurry(stream)
 
     def write(self, stream: Stream, chunk: Chunk) -> Future[None] | None:
@@ -95,7 +97,7 @@ class Sender:
         if stream.is_inherited:
             raise RuntimeError("expected a stream to stay in its process, found it in the child of a fork")
         answer = stream.answer
-        with self._changed:
+        with self._lock:
             answer.write(chunk, now())
             if answer.is_urgent:
                 self._hurry(stream)
@@ -111,7 +113,7 @@ class Sender:
             left_to_parent: Future[WingbeatError | None] = Future()
             left_to_parent.set_result(None)
             return left_to_parent
-        with self._changed:
+        with self._lock:
             stream.answer.finish(stream.result())
             stream.ended_at = min(stream.ended_at, now())
             if stream.answer.has_started or stream.is_response:
@@ -145,7 +147,7 @@ class Sender:
         # Under gevent, this thread is a greenlet, which does survive a fork.
         while os.getpid() == self._process_id:
             try:
-                with self._changed:
+                with self._lock:
                     if now() >= tick_at:
                         tick_at = now() + max(INTERVAL_SECONDS, len(self._streams) / _TICK_PIECES_PER_SECOND)
                         self._tick()
@@ -196,7 +198,7 @@ class Sender:
         while self._due:
             stream, _ = self._due.popitem(last=False)
             if piece := stream.answer.take_piece(time):
-                encoded = to_json({"topic": stream.topic, "event": "piece", "payload": piece})
+                encoded = _encode(stream.topic, piece)
                 self._unsent.append(_Message(stream, encoded, bool(piece["text"]), "end" in piece))
                 if stream.answer.is_urgent:
                     self._due[stream] = None
@@ -228,7 +230,7 @@ class Sender:
         return True
 
     def _handle_outage(self, failure: Failure, began_at: float) -> None:
-        with self._changed:
+        with self._lock:
             outage = self._outage = self._outage or _Outage(failure, began_at)
             outage.failure = failure
             self._ready_at = max(self._ready_at, now() + next(outage.backoff) + background_delay(failure.retry_after))
@@ -236,7 +238,7 @@ class Sender:
                 self._release(stream)
 
     def _settle(self, batch: list[_Message], rejection: Failure | None) -> None:
-        with self._changed:
+        with self._lock:
             for message in batch:
                 self._unsent.popleft()
                 stream = message.stream
@@ -254,7 +256,7 @@ class Sender:
             room.set_result(None)
 
     def _remove(self, stream: Stream, error: WingbeatError | None) -> None:
-        with self._changed:
+        with self._lock:
             if stream not in self._streams:
                 return
             del self._streams[stream]
@@ -263,6 +265,17 @@ class Sender:
             if error := stream.closed_error or error:
                 error.maybe_done = stream.maybe_done
             stream.done.set_result(error)
+
+
+def _encode(topic: str, piece: Piece) -> bytes:
+    """Writes an ordinary piece itself. For such a small value, setting up a JSON encoder takes most of the time."""
+    if "end" in piece or "continues" in piece:
+        return to_json({"topic": topic, "event": "piece", "payload": piece})
+    message = (
+        f'{{"topic":{encode_basestring(topic)},"event":"piece","payload":{{"answer":"{piece["answer"]}",'
+        f'"attempt":"{piece["attempt"]}","n":{piece["n"]},"text":{encode_basestring(piece["text"])}}}}}'
+    )
+    return message.encode(errors="backslashreplace")
 
 
 _senders: weakref.WeakSet[Sender] = weakref.WeakSet()

@@ -9,7 +9,6 @@ def test_shipping(monkeypatch):
 
 import asyncio
 import copy
-import dataclasses
 import json
 import threading
 from concurrent.futures import Future
@@ -128,7 +127,7 @@ class _Fake:
                 for message in body["messages"]:
                     self._record(message["topic"], message["event"], message.get("payload"))
             case "answers":
-                return {"answers": [state and dataclasses.asdict(state) for state in map(self._state, body["topics"])]}
+                return {"answers": [state and state._asdict() for state in map(self._state, body["topics"])]}
             case "presence":
                 listed = self.presences.get(topic, {})
                 return {"presences": {user_id(user): copy.deepcopy(entry) for user, entry in listed.items()}}
@@ -167,6 +166,9 @@ class _Answers:
 
     def watch(self, stream: Stream) -> None:
         stream.handle_state(self._fake._state(stream.topic))
+
+    def watch_soon(self, stream: Stream) -> None:
+        self.watch(stream)
 
     def handle_change(self, topic: str) -> None:
         for stream in self.streams:
