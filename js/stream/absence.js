@@ -9,7 +9,7 @@ import { MAX_DELAY_MS } from "./silence.js";
 const STEPS = 10;
 
 export class AbsenceTimer {
-  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  /** @type {any} a number in a page, and an object in Node.js */
   #timer;
   #subscription;
   #onAbsence;
@@ -40,5 +40,7 @@ export class AbsenceTimer {
       this.#timer = undefined;
       this.#onAbsence();
     }, stepMs);
+    // In Node.js, a process whose socket is disconnected must still be able to exit.
+    this.#timer.unref?.();
   }
 }
