@@ -65,8 +65,12 @@ class Stopwatch:
         self._start_seconds = time.monotonic() - self._called_at
 
     def handle_chunk(self, chunk: bytes) -> None:
-        if self._start_seconds is not None and (stamp := re.search(rb'"delta":"(\d+)"', chunk)):
-            respond_delays.append((self._start_seconds + time.monotonic()) * 1000 - int(stamp[1]) / 100)
+        if self._start_seconds is not None and (
+            stamp := re.search(rb'"delta":"(\d+)"', chunk)
+        ):
+            respond_delays.append(
+                (self._start_seconds + time.monotonic()) * 1000 - int(stamp[1]) / 100
+            )
             self._start_seconds = None
 
 
@@ -98,7 +102,9 @@ async def answer(job: dict[str, Any], topic: str) -> None:
         case "blocking":
             await asyncio.to_thread(respond_blocking, job, topic)
         case _:
-            await api.stream(await api.begin_answer(topic), model(job), on_end=lambda _: None)
+            await api.stream(
+                await api.begin_answer(topic), model(job), on_end=lambda _: None
+            )
 
 
 async def probe(topic: str) -> None:
@@ -111,12 +117,20 @@ async def probe(topic: str) -> None:
 
 async def run(job: dict[str, Any]) -> None:
     async with asyncio.TaskGroup() as probes:
-        probing = probes.create_task(probe(job["probeTopic"])) if "probeTopic" in job else None
+        probing = (
+            probes.create_task(probe(job["probeTopic"]))
+            if "probeTopic" in job
+            else None
+        )
         began_at = time.monotonic()
         async with asyncio.TaskGroup() as answers:
             for index, topic in enumerate(job["topics"]):
                 # Even a sleep of no time takes a turn of the loop, so a busy process would fall behind the ramp.
-                wait = began_at + job["rampMs"] / 1000 * index / len(job["topics"]) - time.monotonic()
+                wait = (
+                    began_at
+                    + job["rampMs"] / 1000 * index / len(job["topics"])
+                    - time.monotonic()
+                )
                 if wait > 0:
                     await asyncio.sleep(wait)
                 answers.create_task(answer(job, topic))
@@ -128,5 +142,13 @@ with asyncio.Runner() as runner:
     for line in sys.stdin:
         before = time.process_time()
         runner.run(run(json.loads(line)))
-        print(json.dumps({"cpuMs": (time.process_time() - before) * 1000, "respondDelays": respond_delays}), flush=True)
+        print(
+            json.dumps(
+                {
+                    "cpuMs": (time.process_time() - before) * 1000,
+                    "respondDelays": respond_delays,
+                }
+            ),
+            flush=True,
+        )
         respond_delays.clear()

@@ -5,6 +5,7 @@ import socket
 import sys
 
 import uvicorn
+from asgiref.sync import sync_to_async
 from chat_kit import Database, say
 from werkzeug.serving import make_server
 
@@ -13,7 +14,9 @@ from wingbeat.ai_sdk import stored_chat
 
 framework, interface, api_class = sys.argv[1:]
 database = Database()
-chat = stored_chat(getattr(testing, f"Fake{api_class}")(), "t:1", load=database.load, save=database.save)
+# Django's async ORM methods use `sync_to_async` too.
+adapt = sync_to_async if (framework, api_class) == ("Django", "AsyncApi") else lambda function: function
+chat = stored_chat(getattr(testing, f"Fake{api_class}")(), "t:1", load=adapt(database.load), save=adapt(database.save))
 
 
 def generate(_):
@@ -49,6 +52,11 @@ def with_flask():
     return app
 
 
+def blocking_middleware(get_response):
+    """Makes Django run `sync_to_async` in a thread that leaves when the view has returned."""
+    return lambda request: get_response(request)
+
+
 def with_django():
     from django.conf import settings
     from django.core.asgi import get_asgi_application
@@ -64,7 +72,8 @@ def with_django():
         reply = await route(request.method, request.body)
         return StreamingHttpResponse(reply.body, status=reply.status, headers=reply.headers)
 
-    settings.configure(ROOT_URLCONF=(path("", view if api_class == "Api" else async_view),), ALLOWED_HOSTS=["*"])
+    urls = (path("", view if api_class == "Api" else async_view),)
+    settings.configure(ROOT_URLCONF=urls, ALLOWED_HOSTS=["*"], MIDDLEWARE=["__main__.blocking_middleware"])
     return get_asgi_application() if interface == "ASGI" else get_wsgi_application()
 
 

@@ -113,7 +113,8 @@ class AsyncApi:
             return StreamingResponse(api.respond(ticket, chunks, on_end=save), media_type="text/event-stream")
 
         Call this method without `await`, in an async view of an ASGI server. A new task reads `chunks` and calls
-        `on_end`, so neither may use what the request closes when it ends, such as its database session.
+        `on_end`. It outlives the request, so it has none of the request's context variables, and needs its own database
+        session.
         """
         _check_chunks(chunks)
         if not has_event_loop():

@@ -70,8 +70,10 @@ class AsyncRelay:
         tap = self._tap = AsyncTap()
         self._caller = None
         self._earlier_cancellations = 0
-        work = self._start(chunks, on_end)
-        keep(self._loop.create_task(supervise()))
+        # Context variables may refer to what ends with the request, such as the thread of Django's `sync_to_async`.
+        context = contextvars.Context()
+        work = context.run(self._start, chunks, on_end)
+        keep(self._loop.create_task(supervise(), context=context))
         mirror(self._sender, self._poller, self._stream)
         return tap.body()
 

@@ -31,7 +31,7 @@ class StoredChat:
         self._routes = routes
 
     def get(self) -> Reply[Iterator[bytes]]:
-        """Handle a GET by returning the messages. An answer whose worker has died is `failed`, with the reason `lost`."""
+        """Handle a GET by returning the messages. An answer that has missed its deadline has failed as `lost`."""
         return complete(self._routes.get())
 
     def stop(self, body: object) -> Reply[Iterator[bytes]]:
@@ -132,8 +132,9 @@ def stored_chat(
 
     Check first that the user may use the chat. Asking and reading work even while Wingbeat is down.
 
-    The answer's worker also calls `load` and `save`, after the request has ended. Each call must therefore open its own
-    database session, and `save` must commit. With `AsyncApi`, they run on the event loop, and should be async.
+    The answer's worker also calls `load` and `save`, outside the request and without its context variables. Each call
+    must therefore open its own database session, and `save` must commit. With `AsyncApi`, they run on the event loop,
+    and should be async.
 
     Args:
         api: An `Api` for a WSGI server, or an `AsyncApi` for an ASGI server.

@@ -1,4 +1,4 @@
-"""Builds an assistant message from the chunks of the AI SDK's UI message stream, as a page does. This file does no IO."""
+"""Builds an assistant message from the AI SDK's UI message chunks, as a page does. This file does no IO."""
 
 import copy
 from typing import Any
