@@ -1,11 +1,12 @@
 // @ts-nocheck: generated; the types are in the .d.ts files
 import { Buffer } from "node:buffer";
 import { createHmac, randomUUID } from "node:crypto";
-import { c as AnswerFailed, i as connectionFailure, l as WingbeatError, n as MAX_TIMEOUT_MS, t as BaseApi } from "./backend/api.shared.js";
+import { n as MAX_TIMEOUT_MS, r as connectionFailure, t as BaseApi } from "./backend/api.shared.js";
+import { c as isSignal, i as FetchTransport, l as responseOutcome, n as tokenClaims, o as apiUrl, r as tokenSecret, s as authorization, t as TOKEN_HEADER } from "./backend/token.shared.js";
 import http from "node:http";
 import https from "node:https";
 import timers from "node:timers";
-import { a as apiUrl, c as responseOutcome, n as tokenClaims, o as authorization, r as tokenSecret, s as isSignal, t as TOKEN_HEADER } from "./backend/token.shared.js";
+import { D as AnswerFailed, k as WingbeatError } from "./backend/source.shared.js";
 // backend/node_pool.js
 const MAX_IDLE_MS = 3e4;
 const SWEEP_MS = MAX_IDLE_MS + MAX_TIMEOUT_MS;
@@ -126,7 +127,8 @@ async function fetchNothing() {
 // backend-node.js
 var Api = class extends BaseApi {
 	constructor(url, key, options) {
-		super(new NodeTransport(url, key), options);
+		const isCloudflare = globalThis.navigator?.userAgent === "Cloudflare-Workers";
+		super(isCloudflare ? new FetchTransport(url, key) : new NodeTransport(url, key), options);
 	}
 };
 async function signToken(secret, user, options) {

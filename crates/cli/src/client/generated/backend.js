@@ -1,59 +1,7 @@
 // @ts-nocheck: generated; the types are in the .d.ts files
-import { c as AnswerFailed, i as connectionFailure, l as WingbeatError, t as BaseApi } from "./backend/api.shared.js";
-import { a as apiUrl, c as responseOutcome, n as tokenClaims, o as authorization, r as tokenSecret, s as isSignal, t as TOKEN_HEADER } from "./backend/token.shared.js";
-// backend/fetch_transport.js
-var FetchTransport = class {
-	#base;
-	#authorization;
-	constructor(url, key) {
-		this.#base = apiUrl(url).href;
-		this.#authorization = authorization(key);
-	}
-	newKey() {
-		return crypto.randomUUID();
-	}
-	start(request, report) {
-		const controller = new AbortController();
-		this.#fetch(request, controller.signal).then(report, (error) => {
-			report({ error: isSignal(error) ? error : connectionFailure(error) });
-		});
-		return {
-			isSent: true,
-			abort: () => controller.abort()
-		};
-	}
-	async #fetch({ route, body, idempotencyKey }, signal) {
-		const headers = { authorization: this.#authorization };
-		if (body !== void 0) headers["content-type"] = "application/json";
-		if (idempotencyKey !== void 0) headers["idempotency-key"] = idempotencyKey;
-		const method = body === void 0 ? "GET" : "POST";
-		const response = await fetch(this.#base + route, {
-			redirect: "manual",
-			cache: "no-store",
-			method,
-			headers,
-			body,
-			signal
-		});
-		return responseOutcome(response.status, await readText(response), () => response.headers.get("retry-after"));
-	}
-};
-async function readText(response) {
-	if (!response.body) return "";
-	const reader = response.body.getReader();
-	const decoder = new TextDecoder();
-	let text = "";
-	let bytes = 0;
-	for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
-		bytes += chunk.value.length;
-		if (bytes > 16777216) {
-			await reader.cancel();
-			return "";
-		}
-		text += decoder.decode(chunk.value, { stream: true });
-	}
-	return text;
-}
+import { t as BaseApi } from "./backend/api.shared.js";
+import { i as FetchTransport, n as tokenClaims, r as tokenSecret, t as TOKEN_HEADER } from "./backend/token.shared.js";
+import { D as AnswerFailed, k as WingbeatError } from "./backend/source.shared.js";
 // wingbeat/base64.js
 const toLetters = (bytes) => Array.from(bytes, (byte) => String.fromCharCode(byte)).join("");
 function encodeBase64(bytes) {

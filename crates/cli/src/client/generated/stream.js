@@ -1,7 +1,18 @@
 // @ts-nocheck: generated from stream.js; the types are in stream.d.ts
 // stream/error.js
+const MESSAGES = {
+	stopped: "The answer was stopped.",
+	failed: "The answer couldn't be completed.",
+	superseded: "The answer was replaced by a newer one.",
+	incomplete: "Part of the answer didn't arrive.",
+	silent: "The answer stopped arriving.",
+	unreachable: "The answer can't be shown live, because there's no connection.",
+	no_history: "The answer can't be shown live.",
+	refused: "You don't have access to this answer."
+};
 function streamError(topic, code, why, reason = null) {
-	const error = Object.assign(new Error(`cannot read the answer in "${topic}": ${why}`), {
+	const cause = new Error(`cannot read the answer in "${topic}": ${why}`);
+	const error = Object.assign(new Error(MESSAGES[code], { cause }), {
 		code,
 		reason
 	});
@@ -51,44 +62,8 @@ function actionOf({ answer, attempt, n, text, continues, end, reason }) {
 	if (!end) return answer ? "ask" : void 0;
 	return end === "stopped" && !continues ? "stop" : void 0;
 }
-// stream/body.js
-const MAX_UNREAD_BYTES = 16777216;
-var Body = class {
-	#encoder = new TextEncoder();
-	#controller;
-	#error;
-	constructor(onCancel) {
-		this.stream = new ReadableStream({
-			start: (controller) => {
-				this.#controller = controller;
-			},
-			pull: () => this.#failIfRead(),
-			cancel: onCancel
-		}, {
-			highWaterMark: MAX_UNREAD_BYTES,
-			size: (bytes) => bytes.length
-		});
-	}
-	get isFull() {
-		return Number(this.#controller?.desiredSize) <= 0;
-	}
-	write(text) {
-		this.#controller?.enqueue(this.#encoder.encode(text));
-	}
-	close() {
-		this.#controller?.close();
-	}
-	fail(error) {
-		this.#error = error;
-		this.#failIfRead();
-	}
-	abort(error) {
-		this.#controller?.error(error);
-	}
-	#failIfRead() {
-		if (this.#error && this.#controller?.desiredSize === 16777216) this.abort(this.#error);
-	}
-};
+// wingbeat/page.js
+const isHidden = () => globalThis.document?.visibilityState === "hidden";
 // stream/silence.js
 const SILENCE_MS = 6e4;
 const MAX_DELAY_MS = 2 ** 31 - 1;
@@ -115,17 +90,91 @@ var SilenceTimer = class {
 		this.#timer = void 0;
 	}
 };
+// stream/absence.js
+const STEPS = 10;
+var AbsenceTimer = class {
+	#timer;
+	#subscription;
+	#onAbsence;
+	constructor(subscription, onAbsence) {
+		this.#subscription = subscription;
+		this.#onAbsence = onAbsence;
+	}
+	start(limitMs) {
+		if (this.#timer === void 0) this.#wait(Math.min(limitMs / STEPS, MAX_DELAY_MS), STEPS);
+	}
+	stop() {
+		clearTimeout(this.#timer);
+		this.#timer = void 0;
+	}
+	#wait(stepMs, stepsLeft) {
+		this.#timer = setTimeout(() => {
+			if (isHidden() || globalThis.navigator?.onLine === false || this.#subscription.isSocketStopped) return this.#wait(stepMs, STEPS);
+			if (stepsLeft > 1) return this.#wait(stepMs, stepsLeft - 1);
+			this.#timer = void 0;
+			this.#onAbsence();
+		}, stepMs);
+		this.#timer.unref?.();
+	}
+};
+// stream/body.js
+var Body = class {
+	#encoder = new TextEncoder();
+	#controller;
+	#error;
+	#maxUnreadBytes;
+	constructor(maxUnreadBytes, onCancel) {
+		this.#maxUnreadBytes = maxUnreadBytes;
+		this.stream = new ReadableStream({
+			start: (controller) => {
+				this.#controller = controller;
+			},
+			pull: () => this.#failIfRead(),
+			cancel: () => {
+				this.#controller = void 0;
+				onCancel?.();
+			}
+		}, {
+			highWaterMark: maxUnreadBytes,
+			size: (bytes) => bytes.length
+		});
+	}
+	get isFull() {
+		return Number(this.#controller?.desiredSize) <= 0;
+	}
+	write(text) {
+		if (!this.#error) this.#controller?.enqueue(this.#encoder.encode(text));
+	}
+	close() {
+		this.#controller?.close();
+		this.#controller = void 0;
+	}
+	fail(error) {
+		this.#error = error;
+		this.#failIfRead();
+	}
+	abort(error) {
+		this.#controller?.error(error);
+		this.#controller = void 0;
+	}
+	#failIfRead() {
+		if (this.#error && this.#controller?.desiredSize === this.#maxUnreadBytes) this.abort(this.#error);
+	}
+};
 // stream/reader.js
+const MAX_UNREAD_BYTES = 16777216;
 const FORGOTTEN_SILENCE_MS = 5e3;
 var Reader = class {
 	role = "reader";
-	body = new Body(() => this.#release());
+	body = new Body(MAX_UNREAD_BYTES, () => this.#release());
 	#attempt;
 	#written = 0;
 	#lastLifeAt = Date.now();
 	#subscription;
 	#options;
 	#silence;
+	#absence;
+	#hasJoined = false;
 	#abort = () => {
 		this.#release();
 		this.body.abort(abortError(this.#options.signal));
@@ -134,8 +183,9 @@ var Reader = class {
 		this.#subscription = subscription;
 		this.#options = options;
 		this.#silence = new SilenceTimer(subscription.socket, options.silenceMs, () => this.#failAsSilent());
+		this.#absence = new AbsenceTimer(subscription, () => this.#failAsUnreachable());
 		options.signal?.addEventListener("abort", this.#abort);
-		subscription.add(this);
+		subscription.add(this, options.token);
 	}
 	update() {
 		const { transcript, hasCaughtUp } = this.#subscription;
@@ -155,10 +205,14 @@ var Reader = class {
 		else if (this.#hasExpired()) this.#failAsSilent();
 	}
 	handleJoin() {
+		this.#hasJoined = true;
+		this.#absence.stop();
 		this.#awaitPiece();
 	}
 	handleInterruption() {
+		const { silenceMs } = this.#options;
 		this.#silence.stop();
+		this.#absence.start(this.#hasJoined ? Math.max(silenceMs, SILENCE_MS) : silenceMs);
 	}
 	handleGap() {
 		if (this.#isForgotten()) this.#awaitPiece();
@@ -204,11 +258,16 @@ var Reader = class {
 		const why = this.#isForgotten() ? "the history has dropped it, and no further piece has arrived" : `expected a piece within ${this.#options.silenceMs} ms, got none: the worker has died or has not started, or the history has expired`;
 		this.#fail("silent", why, "lost");
 	}
+	#failAsUnreachable() {
+		this.#fail("unreachable", `expected to join the topic, but the time is up: Wingbeat is down, the socket's URL is wrong, or a firewall or a Content-Security-Policy blocks it`);
+		this.#subscription.reportUnreachable();
+	}
 	#fail(code, why, reason) {
 		this.handleFailure(streamError(this.#subscription.topic, code, why, reason));
 	}
 	#release() {
 		this.#silence.stop();
+		this.#absence.stop();
 		this.#options.signal?.removeEventListener("abort", this.#abort);
 		this.#subscription.remove(this);
 	}
@@ -275,7 +334,7 @@ var Answer = class {
 		this.id = id;
 	}
 	stop({ reason }) {
-		if (this.end === "ok" || this.end === "stopped") return;
+		if (this.end === "stopped") return;
 		this.end = "stopped";
 		this.reason = reason ?? null;
 	}
@@ -300,7 +359,7 @@ var Transcript = class {
 	add(piece) {
 		if (!this.current || piece.answer > this.current.id) this.#begin(piece.answer);
 		const answer = this.#answers.get(piece.answer);
-		if (!answer) return false;
+		if (!answer || answer.end === "ok") return false;
 		if (piece.action === "stop") answer.stop(piece);
 		if (piece.action === "stop" || piece.attempt < answer.attempt.id) return false;
 		if (this.#keptLength > MAX_KEPT_LENGTH) this.#dropText();
@@ -344,7 +403,8 @@ const TEMPORARY_REASONS = [
 	"join timeout",
 	"closed",
 	"token_expired",
-	"revoked"
+	"revoked",
+	"params_error"
 ];
 const subscriptions = new WeakMap();
 var Subscription = class Subscription {
@@ -354,6 +414,8 @@ var Subscription = class Subscription {
 	#channel;
 	#missed = 1e400;
 	#hasHistory = true;
+	#token;
+	#mayTokenBeCached = false;
 	static of(socket, topic) {
 		const topics = subscriptions.get(socket) ?? new Map();
 		subscriptions.set(socket, topics);
@@ -367,13 +429,18 @@ var Subscription = class Subscription {
 	get hasCaughtUp() {
 		return this.#missed === 0;
 	}
+	get isSocketStopped() {
+		return this.#channel?.member.join.isSocketStopped() ?? false;
+	}
 	has(role) {
 		return [...this.#subscribers].some((subscriber) => subscriber.role === role);
 	}
-	add(subscriber) {
+	add(subscriber, token) {
+		if (token && !this.#token) this.#leave();
+		if (token) this.#token = token;
 		this.#subscribers.add(subscriber);
 		if (!this.#channel) return this.#join();
-		if (!this.#channel.isJoined()) return;
+		if (!this.#channel.isJoined()) return subscriber.handleInterruption();
 		subscriber.handleJoin();
 		if (this.#hasHistory) subscriber.update();
 		else this.#reportNoHistory(subscriber);
@@ -387,8 +454,13 @@ var Subscription = class Subscription {
 		subscriptions.get(this.socket)?.delete(this.topic);
 		this.#leave();
 	}
+	reportUnreachable() {
+		for (const subscriber of this.#subscribers) subscriber.handleUnreachable?.();
+	}
 	#join() {
-		const channel = this.socket.channel(this.topic, {}, { history: { last: WHOLE_HISTORY } });
+		this.#handleInterruption();
+		const params = this.#token ? this.#joinParams.bind(this) : {};
+		const channel = this.socket.channel(this.topic, params, { history: { last: WHOLE_HISTORY } });
 		this.#channel = channel;
 		const whileOpen = (handle) => (payload) => {
 			if (this.#channel === channel) handle(payload ?? {});
@@ -401,6 +473,12 @@ var Subscription = class Subscription {
 		channel.onError(whileOpen(() => this.#handleInterruption()));
 		channel.onClose(whileOpen(() => this.#fail("the channel was closed, for example by a kick")));
 		channel.join().receive("ok", whileOpen(() => this.#handleJoin())).receive("error", whileOpen((rejection) => this.#handleRejection(rejection)));
+	}
+	async #joinParams(...args) {
+		const given = this.#token;
+		this.#mayTokenBeCached = typeof given === "function" && !args[0];
+		const token = typeof given === "function" ? await given(...args) : given;
+		return token ? { token } : {};
 	}
 	#leave() {
 		const channel = this.#channel;
@@ -455,8 +533,9 @@ var Subscription = class Subscription {
 	#countReplayed() {
 		if (this.#missed > 0) this.#missed -= 1;
 	}
-	#handleRejection({ reason, retry_after_ms }) {
+	#handleRejection({ reason, retry_after_ms, stale, right }) {
 		if (retry_after_ms >= 0 || TEMPORARY_REASONS.includes(reason)) return;
+		if (this.#mayTokenBeCached && (stale || right === "join")) return;
 		this.#fail(`the server has rejected the join: ${reason}`);
 	}
 	#reportNoHistory(subscriber) {
@@ -468,9 +547,15 @@ var Subscription = class Subscription {
 		for (const subscriber of this.#subscribers) subscriber.handleFailure(streamError(this.topic, "refused", why));
 	}
 };
+// stream/token.js
+function checkToken(token) {
+	if (token === void 0 || token === null || typeof token === "string" || typeof token === "function") return;
+	throw new TypeError(`expected a string or a function as token, got ${typeof token}`);
+}
 // stream/fetch.js
-function resumableFetch(socket, { fetch, silenceMs = SILENCE_MS } = {}) {
+function resumableFetch(socket, { fetch, silenceMs = SILENCE_MS, token } = {}) {
 	const requests = Requests.of(socket);
+	checkToken(token);
 	if (!(silenceMs > 0)) throw new RangeError(`expected a positive number as silenceMs, got ${silenceMs}`);
 	return async (input, init) => {
 		const request = input;
@@ -484,12 +569,14 @@ function resumableFetch(socket, { fetch, silenceMs = SILENCE_MS } = {}) {
 			hasBody = ticket !== void 0 || response.status === 200;
 			if (signal?.aborted) throw abortError(signal);
 			if (!ticket) return response;
-			return eventStream(new Reader(Subscription.of(socket, ticket.topic), {
+			const options = {
 				answer: ticket.answer,
 				isResume,
 				silenceMs,
-				signal
-			}).body.stream, response.headers);
+				signal,
+				token
+			};
+			return eventStream(new Reader(Subscription.of(socket, ticket.topic), options).body.stream, response.headers);
 		} finally {
 			requests.end(isResume && !hasBody && !signal?.aborted);
 		}
@@ -581,23 +668,27 @@ var Loader = class {
 	}
 };
 // stream/watcher.js
-function watchAnswers(socket, topic, callback) {
+const FIRST_ABSENCE_MS = 1e4;
+function watchAnswers(socket, topic, callback, { token } = {}) {
 	const requests = Requests.of(socket);
 	if (typeof topic !== "string" || !topic) throw new TypeError(`expected a topic name, got ${JSON.stringify(topic)}`);
 	if (typeof callback !== "function") throw new TypeError(`expected a function as callback, got ${typeof callback}`);
-	const watcher = new Watcher(Subscription.of(socket, topic), requests, callback);
+	checkToken(token);
+	const watcher = new Watcher(Subscription.of(socket, topic), requests, callback, token);
 	return () => watcher.stop();
 }
 var Watcher = class {
 	role = "watcher";
 	#reported;
 	#isSilent = false;
+	#isUnreachable = false;
 	#subscription;
 	#requests;
 	#callback;
 	#silence;
+	#absence;
 	#loader;
-	constructor(subscription, requests, callback) {
+	constructor(subscription, requests, callback, token) {
 		this.#subscription = subscription;
 		this.#requests = requests;
 		this.#callback = callback;
@@ -609,23 +700,36 @@ var Watcher = class {
 			this.#isSilent = true;
 			this.update();
 		});
+		this.#absence = new AbsenceTimer(subscription, () => this.handleUnreachable());
+		this.#absence.start(FIRST_ABSENCE_MS);
 		requests.watchers.add(this);
-		subscription.add(this);
+		subscription.add(this, token);
 	}
 	stop() {
 		this.#requests.watchers.delete(this);
 		this.#subscription.remove(this);
 		this.#silence.stop();
+		this.#absence.stop();
 		this.#loader.cancel();
 	}
 	update() {
 		Promise.resolve().then(() => this.#reportIfDue());
 	}
 	handleJoin() {
+		this.#isUnreachable = false;
+		this.#absence.stop();
 		this.#awaitPiece();
 	}
 	handleInterruption() {
 		this.#silence.stop();
+		this.#absence.start(SILENCE_MS);
+	}
+	handleUnreachable() {
+		this.#isUnreachable = true;
+		this.#reported = void 0;
+		this.#absence.stop();
+		this.#absence.start(SILENCE_MS);
+		this.update();
 	}
 	handleGap() {
 		this.#reported = void 0;
@@ -636,6 +740,8 @@ var Watcher = class {
 	}
 	handleFailure(error) {
 		console.error("wingbeat:", error);
+		this.#isUnreachable = false;
+		this.#absence.stop();
 		this.update();
 	}
 	handleAsk() {
@@ -655,8 +761,9 @@ var Watcher = class {
 	}
 	#reportIfDue() {
 		const subscription = this.#subscription;
-		if (!this.#requests.watchers.has(this) || !subscription.hasCaughtUp) return;
-		if (this.#requests.isPending || subscription.has("reader")) return;
+		if (!this.#requests.watchers.has(this) || this.#requests.isPending || subscription.has("reader")) return;
+		if (this.#isUnreachable && !subscription.isSocketStopped) return this.#report("unreachable", null);
+		if (!subscription.hasCaughtUp) return;
 		const answer = subscription.isForgotten ? void 0 : subscription.transcript.current;
 		if (answer?.end === "stopped" && answer.attempt.progress === "writing" && !this.#isSilent && this.#reported !== void 0) return;
 		let state = null;
@@ -671,7 +778,9 @@ var Watcher = class {
 			end: "failed",
 			reason: "lost"
 		};
-		const key = JSON.stringify([state, answer?.attempt.hasEnded]);
+		this.#report(JSON.stringify([state, answer?.attempt.hasEnded]), state);
+	}
+	#report(key, state) {
 		if (key === this.#reported) return;
 		this.#reported = key;
 		this.#loader.run((signal) => this.#callback(state, signal), state?.end !== null);

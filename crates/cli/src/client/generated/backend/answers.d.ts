@@ -15,10 +15,12 @@ export declare class Answers {
     /** @param {unknown} given @returns {Promise<Ticket | null>} */
     find(given: unknown): Promise<Ticket | null>;
     /** @param {unknown} ticket @param {unknown} givenReason */
-    stop(ticket: unknown, givenReason: unknown): Promise<any>;
+    stop(ticket: unknown, givenReason: unknown): Promise<void>;
     /** @param {unknown} ticket @param {unknown} chunks @param {{ onEnd?: import("./relay.js").OnEnd }} options */
     stream(ticket: unknown, chunks: unknown, options: {
         onEnd?: import("./relay.js").OnEnd;
     }): Promise<import("./lifecycle.js").Ending>;
+    /** @param {unknown} ticket @param {unknown} chunks @param {import("./api.js").RespondOptions} options */
+    respond(ticket: unknown, chunks: unknown, options: import("./api.js").RespondOptions): ReadableStream<Uint8Array<ArrayBufferLike>>;
     close(): Promise<void>;
 }

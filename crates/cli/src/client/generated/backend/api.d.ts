@@ -16,6 +16,24 @@ export type Message = {
 export type Ticket = import("./lifecycle.js").Ticket;
 export type Ending = import("./lifecycle.js").Ending;
 export type Chunks = AsyncIterable<string | Uint8Array> | Iterable<string | Uint8Array> | ReadableStream<string | Uint8Array>;
+export type AnswerSource = Chunks | ((signal: AbortSignal) => Chunks | null | Promise<Chunks | null>);
+export type RespondOptions = {
+    /**
+     * Stores the answer. It finishes before the body ends, and before other
+     * pages see the ending.
+     */
+    onEnd?: (ending: Ending) => unknown;
+    /**
+     * Receives the error that `stream` would reject with. By default, the
+     * error is logged with `console.error`.
+     */
+    onError?: (error: unknown) => unknown;
+    /**
+     * Receives a promise that resolves when all work is done.
+     * On a serverless platform, pass the function that keeps a request alive, such as `after` in Next.js.
+     */
+    waitUntil?: (work: Promise<unknown>) => unknown;
+};
 export type Presences = Record<string, {
     metas: ({
         phx_ref: string;
@@ -85,6 +103,17 @@ export type UserInfo = {
  * Text, or bytes of UTF-8.
  * @typedef {AsyncIterable<string | Uint8Array> | Iterable<string | Uint8Array>
  *   | ReadableStream<string | Uint8Array>} Chunks
+ */
+/** @typedef {Chunks | ((signal: AbortSignal) => Chunks | null | Promise<Chunks | null>)} AnswerSource */
+/**
+ * The options of `Api.respond`.
+ * @typedef {object} RespondOptions
+ * @property {(ending: Ending) => unknown} [onEnd] Stores the answer. It finishes before the body ends, and before other
+ *   pages see the ending.
+ * @property {(error: unknown) => unknown} [onError] Receives the error that `stream` would reject with. By default, the
+ *   error is logged with `console.error`.
+ * @property {(work: Promise<unknown>) => unknown} [waitUntil] Receives a promise that resolves when all work is done.
+ *   On a serverless platform, pass the function that keeps a request alive, such as `after` in Next.js.
  */
 /** @typedef {Record<string, { metas: ({ phx_ref: string } & Record<string, any>)[] }>} Presences */
 /**
@@ -224,11 +253,36 @@ export declare class BaseApi {
      * Stops a topic's latest answer, or the answer of a ticket, no matter which process is streaming it.
      *
      * Stop is final, so a job that starts late or is retried does nothing. Stopping a complete answer has no effect.
+     *
+     * If this `Api` is streaming the answer, the call stops it immediately, and succeeds even if Wingbeat is unreachable.
+     * On edge runtimes, every Stop goes through Wingbeat.
      * @param {Ticket | string} ticket
      * @param {string} [reason] The reason that pages and `onEnd` receive, in up to 256 bytes. Default: `user`.
      * @returns {Promise<void>}
      */
     stopAnswer(ticket: Ticket | string, reason?: string): Promise<void>;
+    /**
+     * Returns an AI answer as the body of a response, and mirrors it into a topic for reloads and other tabs.
+     *
+     * ```js
+     * const body = api.respond("answer:7:chat-1", chunks, { onEnd: save });
+     * return new Response(body, { headers: { "content-type": "text/event-stream" } });
+     * ```
+     *
+     * The call starts reading `chunks` immediately, and the body works even while Wingbeat is unreachable. The answer
+     * keeps running if the client leaves. If the client leaves 4 MiB unread, only its body fails.
+     *
+     * An answer ends as it does with `stream`. However it ends, the body closes after `onEnd`, so report a failure in
+     * your own text. The body fails instead if `onEnd` throws.
+     *
+     * Because the call doesn't check the answer's state first, use `stream` for jobs that may be delivered twice.
+     * @param {Ticket | string} ticket A topic, in which the call begins a new answer, or a ticket.
+     * @param {AnswerSource} chunks Strings or UTF-8 bytes, or a function that takes an `AbortSignal` and returns them.
+     * @param {RespondOptions} [options] `onEnd` is skipped only if another call with the same ticket has replaced this
+     *   one, or has already completed the answer.
+     * @returns {ReadableStream<Uint8Array>}
+     */
+    respond(ticket: Ticket | string, chunks: AnswerSource, options?: RespondOptions): ReadableStream<Uint8Array>;
     /**
      * Streams an AI answer to pages while it's generated, and returns how it ended.
      *
@@ -247,7 +301,7 @@ export declare class BaseApi {
      * | `chunks` ends normally. | `ok` | none | resolves |
      * | `stopAnswer` | `stopped` | the Stop's reason | resolves |
      * | A newer answer begins. | `stopped` | `superseded` | resolves |
-     * | A retry of the same ticket starts. | `failed` | `superseded` | resolves, and skips `onEnd` |
+     * | A retry of the same ticket starts, or another attempt completes. | `failed` | `superseded` | resolves, and skips `onEnd` |
      * | `chunks` throws `new AnswerFailed("quota")`. | `failed` | `quota` | rejects with it |
      * | `chunks` throws another error. | `failed` | `error` | rejects with it |
      * | An `AbortError`, or the timeout of an `AbortSignal` | `failed` | `cancelled` | rejects with it |
@@ -266,8 +320,9 @@ export declare class BaseApi {
      * and keeps reading for up to a second, so that your SDK can report its partial message.
      *
      * If the call can't read the state, such as during an outage, it keeps streaming, and a Stop takes effect later. The
-     * first check waits at most 250 ms, and the last one a second. A worker that is cut off can therefore call `onEnd`
-     * after its retry has finished, so don't let `onEnd` overwrite an answer that is stored as `ok`.
+     * first check waits up to `timeoutMs` with a ticket, or 250 ms with a topic, and the last one a second. A worker that
+     * is cut off can therefore call `onEnd` after another attempt has finished, so don't let `onEnd` overwrite an answer
+     * that is stored as `ok`.
      *
      * ## Delays and outages
      *
@@ -280,13 +335,12 @@ export declare class BaseApi {
      * `chunks` and `onEnd` finish, and then rejects with a `WingbeatError`.
      * @param {Ticket | string} ticket The result of `beginAnswer`. If you pass a topic instead, the call begins a new
      *   answer in that topic.
-     * @param {Chunks | ((signal: AbortSignal) => Chunks | null | Promise<Chunks | null>)} chunks Strings or UTF-8 bytes,
-     *   or a function that takes an `AbortSignal` and returns them.
-     * @param {{ onEnd?: (ending: Ending) => unknown }} [options] `onEnd` is skipped if `chunks` was never read, or if a
-     *   retry has replaced this attempt.
+     * @param {AnswerSource} chunks Strings or UTF-8 bytes, or a function that takes an `AbortSignal` and returns them.
+     * @param {{ onEnd?: (ending: Ending) => unknown }} [options] `onEnd` is skipped if `chunks` was never read, or if
+     *   another attempt has replaced this one.
      * @returns {Promise<Ending>}
      */
-    stream(ticket: Ticket | string, chunks: Chunks | ((signal: AbortSignal) => Chunks | null | Promise<Chunks | null>), options?: {
+    stream(ticket: Ticket | string, chunks: AnswerSource, options?: {
         onEnd?: (ending: Ending) => unknown;
     }): Promise<Ending>;
     /**

@@ -1,113 +1,5 @@
 // @ts-nocheck: generated; the types are in the .d.ts files
-// wingbeat/json.js
-const classOf = (value) => Object.prototype.toString.call(value).slice(8, -1);
-const isThenable = (value) => typeof value?.then === "function";
-// backend/arguments.js
-function wrongType(expected, value) {
-	const found = value === null || value === void 0 ? value : classOf(value);
-	return new TypeError(`expected ${expected}, found ${found}`);
-}
-const quote = (name) => JSON.stringify(name.length > 24 ? `${name.slice(0, 24)}…` : name);
-function text(what, value) {
-	if (typeof value === "string") return value;
-	if (classOf(value) === "String") return String.prototype.valueOf.call(value);
-	throw wrongType(`${what} as a string`, value);
-}
-function identifier(what, id) {
-	if (typeof id === "string" || typeof id === "bigint" || Number.isSafeInteger(id)) return String(id);
-	if (classOf(id) === "String") return text(what, id);
-	throw wrongType(`${what} as a string, or as a whole number below 2^53`, id);
-}
-const userId = (user) => identifier("a user's id", user);
-const sessionId = (session) => identifier("a session's id", session);
-function oneOrMany(values, read) {
-	if (typeof values === "string") return [read(values)];
-	return Array.isArray(values) || classOf(values) === "Set" ? Array.from(values, read) : [read(values)];
-}
-function singleSecret(what, value) {
-	let secret = text(what, value);
-	if (/^\ufeff|[\r\n]/.test(secret)) {
-		const lines = secret.replace(/^\ufeff/, "").split(/[\r\n]/).filter((line) => line.trim() !== "");
-		if (lines.length > 1) throw new TypeError(`expected ${what} as one line, found ${lines.length} lines`);
-		secret = lines[0] ?? "";
-	}
-	if (secret !== secret.trim()) throw new TypeError(`expected only ${what}, found a space around it`);
-	if (secret.includes(",")) throw new TypeError(`expected ${what} without a comma: only the server takes OLD,NEW, so pass one of the two`);
-	return secret;
-}
-function checkObject(what, value) {
-	if (classOf(value) !== "Object") throw wrongType(`${what} as an object`, value);
-}
-function checkOptions(options, known) {
-	checkObject("the options", options);
-	const unknown = Object.keys(options).find((name) => !known.includes(name));
-	if (unknown !== void 0) throw new TypeError(`expected only the options ${known.join(", ")}, found ${unknown}`);
-}
-// backend/error.js
-const NEVER_SENT = "the request was never sent";
-var WingbeatError = class extends Error {
-	constructor(message, { code, status = null, retryAfterMs = null, maybeDone = false, cause }) {
-		super(message, cause === void 0 ? void 0 : { cause });
-		this.name = "WingbeatError";
-		this.code = code;
-		this.status = status;
-		this.retryAfterMs = retryAfterMs;
-		this.maybeDone = maybeDone;
-	}
-};
-var AnswerFailed = class extends Error {
-	constructor(reason, options) {
-		super(text("a reason", reason), options);
-		this.name = "AnswerFailed";
-		this.reason = this.message;
-	}
-};
-// backend/utf8.js
-const NOT_ASCII = /[\u0080-\uffff]/;
-function utf8Prefix(text, maxBytes) {
-	const start = text.slice(0, maxBytes);
-	const asciiLength = start.search(NOT_ASCII);
-	if (asciiLength < 0) return {
-		length: start.length,
-		bytes: start.length
-	};
-	let length = asciiLength;
-	let bytes = asciiLength;
-	while (length < text.length) {
-		const code = text.codePointAt(length) ?? 0;
-		const size = code < 128 ? 1 : code < 2048 ? 2 : code < 65536 ? 3 : 4;
-		if (bytes + size > maxBytes) break;
-		bytes += size;
-		length += size === 4 ? 2 : 1;
-	}
-	return {
-		length,
-		bytes
-	};
-}
-const utf8Length = (text) => NOT_ASCII.test(text) ? utf8Prefix(text, 3 * text.length).bytes : text.length;
-const wellFormed = (text) => text.replace(/[\ud800-\udfff]/gu, "�");
-const UNKNOWN_ID = "0".repeat(20);
-const isId = (value) => typeof value === "string" && /^[0-9a-f]{20}$/.test(value);
-function newId(above, random) {
-	return Math.max(Date.now(), Number.parseInt(above.slice(0, 12) || "0", 16) + 1).toString(16).padStart(12, "0") + random.slice(0, 8);
-}
-function parseStates({ answers }, count) {
-	const isIdOrEmpty = (value) => value === "" || isId(value);
-	const isState = (it) => it === null || isIdOrEmpty(it.answer) && isIdOrEmpty(it.attempt);
-	if (Array.isArray(answers) && answers.length === count && answers.every(isState)) return answers;
-	throw new WingbeatError("expected a state for each topic, found other JSON", {
-		code: "connection",
-		status: 200
-	});
-}
-function failureReason(error) {
-	if (error instanceof AnswerFailed) {
-		const reason = wellFormed(error.reason);
-		return reason.slice(0, utf8Prefix(reason, 256).length);
-	}
-	return error?.name === "AbortError" || error?.name === "TimeoutError" ? "cancelled" : "error";
-}
+import { C as parseStates, E as wellFormed, O as NEVER_SENT, R as wrongType, S as newId, T as utf8Prefix, _ as userInfo, a as broadcast, b as failureReason, c as ownTopic, d as revoke, f as revokeSession, g as topicInfo, h as target, i as batch, j as checkOptions, k as WingbeatError, l as piece, m as stopReason, n as MAX_ITEMS, o as disconnect, p as revokeTopics, r as answerStates, s as kick, t as openSource, u as presence, w as utf8Length, y as UNKNOWN_ID, z as classOf } from "./source.shared.js";
 // backend/pause.js
 function pause(ms, signal) {
 	return new Promise((resolve) => {
@@ -185,7 +77,8 @@ function responseFailure(status, body, retryAfter) {
 function publicError(error, { maybeDone, wasSent }) {
 	if (!(error instanceof Failure)) return error;
 	const { code, status, retryAfterMs, cause } = error;
-	return new WingbeatError(wasSent ? error.message : `${error.message}; ${NEVER_SENT}`, {
+	const message = wasSent ? error.message : `${error.message}; ${NEVER_SENT}`;
+	return new WingbeatError(message, {
 		code,
 		status,
 		retryAfterMs,
@@ -210,6 +103,7 @@ const QUICK_PIECES = 2;
 const KEEP_ALIVE_MS = 1e4;
 var Pieces = class {
 	failure;
+	onText;
 	#answer = "";
 	#attempt = "";
 	#continues;
@@ -255,7 +149,8 @@ var Pieces = class {
 		this.#ending = ending;
 	}
 	hasPiece(now) {
-		return !this.#isOver && (this.#bytes > 0 || this.#ending !== void 0 || now >= this.#keepAliveAt);
+		if (!this.#attempt || this.#isOver) return false;
+		return this.#bytes > 0 || this.#ending !== void 0 || now >= this.#keepAliveAt;
 	}
 	take(now) {
 		const isAll = this.#bytes <= MAX_PIECE_BYTES;
@@ -305,211 +200,14 @@ var Pieces = class {
 		return this.#decoder?.decode() ?? "";
 	}
 	#append(text) {
-		if (this.failure || this.#ending) return;
+		if (this.#ending || text === "") return;
+		this.onText?.(text);
+		if (this.failure) return;
 		const bytes = utf8Length(text);
 		this.#text += bytes === text.length ? text : wellFormed(text);
 		this.#bytes += bytes;
 	}
 };
-// backend/json_value.js
-const MAX_DEPTH = 100;
-function checkJsonObject(what, value, tooDeep) {
-	const json = typeof value?.toJSON === "function" ? value.toJSON(what) : value;
-	if (!(typeof json === "object" && json !== null && !Array.isArray(json) && !isBoxed(json))) throw wrongType(`${what} as an object`, value);
-	if (objectFits(json, what, MAX_DEPTH)) return;
-	JSON.stringify(value);
-	throw tooDeep(`${what}: expected at most ${MAX_DEPTH} levels of nesting, found more`);
-}
-function fits(given, key, levels) {
-	if (typeof given === "string") return true;
-	let value = given;
-	if (typeof value?.toJSON === "function") {
-		if (classOf(value) === "Date" && Number.isNaN(value.getTime())) throw notJson("an invalid Date", key);
-		if (value.toJSON === Date.prototype.toJSON) return true;
-		value = value.toJSON(key);
-	}
-	if (typeof value === "number" && !Number.isFinite(value)) throw notJson(`${value}`, key);
-	if (typeof value === "bigint") throw notJson("BigInt", key, "convert it to a string");
-	return typeof value !== "object" || value === null || objectFits(value, key, levels);
-}
-function objectFits(object, key, levels) {
-	if (Array.isArray(object)) {
-		if (levels === 0) return false;
-		for (const item of object) if (!fits(item, key, levels - 1)) return false;
-		return true;
-	}
-	if (isThenable(object)) throw notJson("Promise", key, "await it");
-	const names = Object.keys(object);
-	if (!isPlain(object)) {
-		if (isBoxed(object)) return fits(object.valueOf(), key, levels);
-		checkClass(object, names, key);
-	}
-	if (levels === 0) return false;
-	for (const name of names) if (!fits(object[name], name, levels - 1)) return false;
-	return true;
-}
-function checkClass(object, names, key) {
-	const name = classOf(object);
-	if (name === "Error" || name === "DOMException") throw notJson("Error", key, "pass its message");
-	if (ArrayBuffer.isView(object)) throw notJson(name, key, "convert it to an array or to base64");
-	if (names.length === 0 && (name !== "Object" || Symbol.iterator in object) || /^(Map|Set|Blob|File)$/.test(name)) throw notJson(name, key);
-}
-const isPlain = (object) => Object.getPrototypeOf(object) === Object.prototype;
-const isBoxed = (object) => !isPlain(object) && /^(String|Number|Boolean|BigInt)$/.test(classOf(object));
-function notJson(found, key, advice) {
-	return new TypeError(`expected a JSON value, found ${found} in ${JSON.stringify(key)}${advice ? `; ${advice}` : ""}`);
-}
-// backend/requests.js
-const MAX_ITEMS = 1e3;
-const MAX_NAME_CHARACTERS = 1024;
-const RESERVED_TOPIC = /^(phx_|phoenix$)/;
-const RESERVED_EVENT = /^(phx_|chan_reply_|(disconnect|heartbeat|reauth|presence_(state|diff|count)|wingbeat_dropped)$)/;
-const PATTERN = /\*(:|$)|\{[0-9a-f-]*[^0-9a-f{}-][^{}]*\}/i;
-function broadcast(topics, event, payload) {
-	const names = oneOrMany(topics, ownTopic);
-	checkCount("topics", names.length);
-	const message = {
-		topic: names[0],
-		event: ownEvent(event),
-		payload: checkedPayload(payload)
-	};
-	if (names.length === 0) return void 0;
-	return post("broadcast", names.length === 1 ? message : {
-		...message,
-		topic: void 0,
-		topics: names
-	});
-}
-function batch(messages) {
-	if (!Array.isArray(messages)) throw wrongType("the messages as an array", messages);
-	checkCount("messages", messages.length);
-	if (messages.length === 0) return void 0;
-	return post("batch", { messages: Array.from(messages, numberedMessage) });
-}
-const piece = (topic, payload) => post("broadcast", {
-	topic,
-	event: "piece",
-	payload
-});
-const answerStates = (topics) => ({
-	...post("answers", { topics }),
-	isRead: true
-});
-function target(ticket) {
-	if (classOf(ticket) === "String") return { topic: ownTopic(ticket) };
-	if (classOf(ticket) !== "Object") throw wrongType("a ticket from beginAnswer, or a topic as a string", ticket);
-	const topic = ownTopic(ticket.topic);
-	const answer = answerId("answer", ticket.answer);
-	if (ticket.continues === void 0 || ticket.continues === null) return {
-		topic,
-		answer
-	};
-	return {
-		topic,
-		answer,
-		continues: answerId("continues", ticket.continues)
-	};
-}
-function stopReason(value) {
-	const reason = wellFormed(text("a reason", value));
-	const bytes = utf8Length(reason);
-	if (bytes > 256) throw invalid(`reason: expected at most 256 bytes, found ${bytes}`);
-	return reason;
-}
-function revoke(users) {
-	const ids = oneOrMany(users, id);
-	checkCount("ids", ids.length);
-	return ids.length === 0 ? void 0 : post("revoke", { ids });
-}
-function revokeSession(user, session) {
-	return post("revoke", {
-		id: id(user),
-		session: name("session", sessionId(session))
-	});
-}
-function revokeTopics(users, topics) {
-	const ids = [...new Set(oneOrMany(users, id))];
-	const names = [...new Set(oneOrMany(topics, revokedTopic))];
-	const pairs = ids.length * names.length;
-	checkCount("pairs of id and topic", pairs);
-	return pairs === 0 ? void 0 : post("revoke", {
-		ids,
-		topics: names
-	});
-}
-const disconnect = (user) => post("disconnect", { id: id(user) });
-const kick = (user, topic) => post("kick", {
-	id: id(user),
-	topic: anyTopic(topic)
-});
-const presence = (topic) => get("presence", { topic: anyTopic(topic) });
-const topicInfo = (topic) => get("topic", { topic: ownTopic(topic) });
-const userInfo = (user) => get("user", { id: id(user) });
-const post = (route, fields) => ({
-	route,
-	body: JSON.stringify(fields)
-});
-const get = (route, query) => ({ route: `${route}?${new URLSearchParams(query)}` });
-function numberedMessage(message, index) {
-	try {
-		return batchMessage(message);
-	} catch (error) {
-		if (error instanceof WingbeatError) throw new WingbeatError(`messages[${index}].${error.message}`, error);
-		throw error;
-	}
-}
-function batchMessage(given) {
-	const message = typeof given?.toJSON === "function" ? given.toJSON() : given;
-	checkObject("each message", message);
-	for (const field of Object.keys(message)) {
-		if (field === "topic" || field === "event" || field === "payload" || message[field] === void 0) continue;
-		throw invalid(`${field}: unknown field, expected only topic, event, payload`);
-	}
-	return {
-		topic: ownTopic(message.topic),
-		event: ownEvent(message.event),
-		payload: checkedPayload(message.payload)
-	};
-}
-function checkedPayload(payload) {
-	if (payload === void 0 || payload === null || Array.isArray(payload) && payload.length === 0) return void 0;
-	checkJsonObject("payload", payload, invalid);
-	return payload;
-}
-const id = (user) => name("id", userId(user));
-const anyTopic = (topic) => name("topic", text("a topic", topic));
-const ownTopic = (topic) => unreserved("topic", anyTopic(topic), RESERVED_TOPIC);
-const ownEvent = (event) => unreserved("event", name("event", text("an event", event)), RESERVED_EVENT);
-function answerId(field, value) {
-	const id = text(`the ticket's ${field}`, value);
-	if (!isId(id)) throw invalid(`ticket.${field}: expected an ID from beginAnswer, found other text`);
-	return id;
-}
-function revokedTopic(value) {
-	const topic = ownTopic(value);
-	if (PATTERN.test(topic)) throw invalid(`topic: expected one topic, found the pattern ${quote(topic)}`);
-	return topic;
-}
-function name(field, value) {
-	const length = value.length <= MAX_NAME_CHARACTERS ? value.length : [...value].length;
-	if (length === 0 || length > MAX_NAME_CHARACTERS) throw invalid(`${field}: expected 1 to ${MAX_NAME_CHARACTERS} characters, found ${length}`);
-	return value;
-}
-function unreserved(field, value, reserved) {
-	if (reserved.test(value)) throw invalid(`${field}: ${quote(value)} is reserved by the protocol`);
-	return value;
-}
-function checkCount(what, count) {
-	if (count <= 1e3) return;
-	throw new WingbeatError(`expected at most ${MAX_ITEMS} ${what}, found ${count}; ${NEVER_SENT}`, {
-		code: "too_large",
-		status: 413
-	});
-}
-const invalid = (why) => new WingbeatError(`${why}; ${NEVER_SENT}`, {
-	code: "invalid",
-	status: 400
-});
 // backend/piece_sender.js
 const MAX_BATCH_BYTES = 262144;
 const MAX_PIECES_PER_MS = 5;
@@ -525,7 +223,6 @@ const STATUSES_OF_ONE_MESSAGE = [
 var PieceSender = class {
 	#sender;
 	#timeoutMs;
-	#isPaced;
 	#streams = new Set();
 	#due = new Set();
 	#unsent = [];
@@ -538,7 +235,7 @@ var PieceSender = class {
 	constructor(sender, timeoutMs, isPaced) {
 		this.#sender = sender;
 		this.#timeoutMs = timeoutMs;
-		this.#isPaced = isPaced;
+		this.isPaced = isPaced;
 	}
 	open(topic, pieces) {
 		const stream = {
@@ -553,24 +250,24 @@ var PieceSender = class {
 			this.#ticker = setTimeout(() => this.#tick(), 100);
 		}
 		this.#streams.add(stream);
-		this.#hurry(stream);
+		this.hurry(stream);
 		return stream;
 	}
 	write(stream, chunk) {
 		const { pieces } = stream;
 		pieces.add(chunk, performance.now());
-		if (pieces.isUrgent || !this.#isPaced) this.#hurry(stream);
+		if (pieces.isUrgent || !this.isPaced) this.hurry(stream);
 		if (this.#outage || stream.error) pieces.limitBuffer();
 		else if (pieces.isFarAhead) return new Promise((resolve) => Object.assign(stream, { release: resolve }));
 	}
 	async finish(stream, ending) {
 		stream.pieces.finish(ending);
 		stream.endedAt = performance.now();
-		this.#hurry(stream);
+		this.hurry(stream);
 		if (this.#streams.has(stream)) await new Promise((resolve) => Object.assign(stream, { onRemoved: resolve }));
 		return stream.error ?? stream.pieces.failure;
 	}
-	#hurry(stream) {
+	hurry(stream) {
 		if (!this.#streams.has(stream)) return;
 		this.#due.add(stream);
 		if (!this.#isSending) this.#sendAll();
@@ -580,7 +277,7 @@ var PieceSender = class {
 		const outage = this.#outage;
 		this.#ticker = setTimeout(() => this.#tick(), Math.max(100, this.#streams.size / TICK_PIECES_PER_MS));
 		for (const stream of this.#streams) if (outage && now >= Math.max(stream.endedAt, outage.beganAt) + this.#timeoutMs) this.#remove(stream, outage.failure);
-		else if (stream.pieces.hasPiece(now)) this.#hurry(stream);
+		else if (stream.pieces.hasPiece(now)) this.hurry(stream);
 	}
 	async #sendAll() {
 		this.#isSending = true;
@@ -593,7 +290,7 @@ var PieceSender = class {
 		this.#isSending = false;
 	}
 	#pause(ms) {
-		return pause(this.#isPaced ? ms : 0, this.#activity.signal);
+		return pause(this.isPaced ? ms : 0, this.#activity.signal);
 	}
 	#nextBatch() {
 		const now = performance.now();
@@ -677,7 +374,7 @@ var PieceSender = class {
 			}
 			if (isLast && rejection && hasText) {
 				stream.pieces.repeatEnding();
-				this.#hurry(stream);
+				this.hurry(stream);
 			} else if (isLast) this.#remove(stream);
 		}
 	}
@@ -737,7 +434,7 @@ var HttpPoller = class {
 			const reads = this.#reads.splice(0);
 			const { states } = await this.#fetch(reads);
 			this.#readAt = performance.now();
-			for (const { topic, resolve } of reads) resolve(states.get(topic) ?? null);
+			for (const { topic, resolve } of reads) resolve(states.get(topic));
 		}
 		this.#isReading = false;
 	}
@@ -787,33 +484,6 @@ function* split(topics) {
 	}
 	yield request;
 }
-// backend/source.js
-function openSource(chunks) {
-	if (typeof chunks?.getReader === "function") {
-		const reader = chunks.getReader();
-		return {
-			next: () => reader.read(),
-			close: () => quietly(() => reader.cancel())
-		};
-	}
-	const iterator = chunks?.[Symbol.asyncIterator]?.() ?? awaitingIterator(chunks);
-	return {
-		next: () => iterator.next(),
-		close: () => quietly(() => {
-			if (typeof chunks.pipe === "function") chunks.destroy?.();
-			return iterator.return?.();
-		})
-	};
-}
-async function* awaitingIterator(chunks) {
-	if (typeof chunks?.[Symbol.iterator] !== "function") throw wrongType("the chunks as an iterable", chunks);
-	yield* chunks;
-}
-async function quietly(close) {
-	try {
-		await close();
-	} catch {}
-}
 // backend/relay.js
 const FIRST_CHECK_MS = 250;
 const LAST_CHECK_MS = 1e3;
@@ -822,7 +492,7 @@ var Relay = class {
 	#target;
 	#carriers;
 	#pieces = new Pieces();
-	#answer = "";
+	#answer;
 	#attempt = "";
 	#ending;
 	#interruption = new AbortController();
@@ -833,31 +503,44 @@ var Relay = class {
 	#wasClosed = false;
 	constructor(target, carriers) {
 		this.topic = target.topic;
+		this.#answer = target.answer ?? "";
 		this.#target = target;
 		this.#carriers = carriers;
 	}
 	async run(chunks, onEnd) {
-		const { sender, poller } = this.#carriers;
-		const needless = this.#start(await within(FIRST_CHECK_MS, poller.read(this.topic)));
+		const { sender, poller, timeoutMs } = this.#carriers;
+		const state = await this.#readFirstState(this.#target.answer ? timeoutMs : FIRST_CHECK_MS);
+		this.#pickIds(state);
+		const needless = this.#finalEnding(state);
 		if (needless) {
 			if (typeof chunks !== "function") await within(GRACE_MS, openSource(chunks).close());
 			return needless;
 		}
 		const stream = sender.open(this.topic, this.#pieces);
 		poller.watch(this);
-		let thrown = await this.#catch(this.#readUntilInterrupted(chunks, stream));
+		const thrown = await this.#catch(this.#readUntilInterrupted(chunks, stream));
 		if (onEnd) this.handleState(await within(LAST_CHECK_MS, poller.read(this.topic)));
 		poller.unwatch(this);
-		if (onEnd && !this.#isReplaced) thrown = await this.#catch(this.#reportEnding(onEnd)) ?? thrown;
-		const ending = this.#ending;
-		const unsent = await sender.finish(stream, ending);
-		if (thrown) throw thrown.error;
-		if (this.#wasClosed) throw new WingbeatError("the Api was closed before the answer ended", {
-			code: "connection",
-			maybeDone: stream.maybeDone
-		});
-		if (unsent) throw publicError(unsent, stream);
-		return ending;
+		const unstored = await this.#catch(this.#reportEnding(onEnd));
+		return this.#finish(stream, unstored ?? thrown);
+	}
+	async respond(chunks, body, onEnd) {
+		const { sender, poller } = this.#carriers;
+		this.#pieces.onText = (text) => {
+			if (body.isFull) body.abort(new Error("The answer was cut off, because the client didn't read it."));
+			else body.write(text);
+		};
+		const stream = sender.open(this.topic, this.#pieces);
+		const reading = this.#catch(this.#readUntilInterrupted(chunks, stream));
+		const started = this.#startMirror(stream);
+		const thrown = await reading;
+		poller.unwatch(this);
+		const unstored = await this.#catch(this.#reportEnding(onEnd));
+		const finished = started.then(() => this.#finish(stream, unstored ?? thrown));
+		if (!sender.isPaced) await Promise.allSettled([finished]);
+		if (unstored) body.fail(new Error("The answer couldn't be saved."));
+		else body.close();
+		return finished;
 	}
 	handleState(state) {
 		if (this.#hadState && !state) this.#pieces.hurryKeepAlive();
@@ -868,7 +551,7 @@ var Relay = class {
 				end: "stopped",
 				reason: "superseded"
 			});
-		} else if (state.attempt > this.#attempt) {
+		} else if (state.attempt > this.#attempt || state.end === "ok" && state.attempt !== this.#attempt) {
 			this.#isReplaced = true;
 			this.#interrupt({
 				end: "failed",
@@ -879,6 +562,14 @@ var Relay = class {
 			reason: state.reason
 		});
 	}
+	handleStop({ topic, answer }, reason) {
+		if (topic !== this.topic || answer && answer !== this.#answer) return false;
+		if (!this.#ending) this.#interrupt({
+			end: "stopped",
+			reason
+		});
+		return this.#ending?.end !== "failed";
+	}
 	handleClose() {
 		if (this.#ending) return;
 		this.#wasClosed = true;
@@ -887,20 +578,66 @@ var Relay = class {
 			reason: "cancelled"
 		});
 	}
-	#start(state) {
+	#readFirstState(waitMs) {
+		const { poller } = this.#carriers;
+		return new Promise((resolve) => {
+			const handleState = (state) => {
+				clearTimeout(timer);
+				poller.unwatch(watcher);
+				resolve(state);
+			};
+			const timer = setTimeout(handleState, waitMs);
+			const watcher = {
+				topic: this.topic,
+				handleState
+			};
+			this.#interruption.signal.addEventListener("abort", () => handleState());
+			poller.watch(watcher);
+			poller.read(this.topic).then((state) => {
+				if (state !== void 0) handleState(state);
+			});
+		});
+	}
+	#pickIds(state) {
 		const { random } = this.#carriers;
-		this.#answer = this.#target.answer ?? newId(state?.answer ?? "", random());
-		if (state && state.answer > this.#answer) return {
+		this.#answer ||= newId(state?.answer ?? "", random());
+		this.#attempt = newId(state?.answer === this.#answer ? state.attempt : "", random());
+		this.#pieces.start(this.#answer, this.#attempt, this.#target.continues);
+	}
+	#finalEnding(state) {
+		if (this.#ending?.end === "stopped") return this.#ending;
+		if (!state || state.answer < this.#answer) return void 0;
+		if (state.answer > this.#answer) return {
 			end: "stopped",
 			reason: "superseded"
 		};
-		const own = state?.answer === this.#answer ? state : void 0;
-		if (own?.end === "ok" || own?.end === "stopped") return {
-			end: own.end,
-			reason: own.reason
-		};
-		this.#attempt = newId(own?.attempt ?? "", random());
-		this.#pieces.start(this.#answer, this.#attempt, this.#target.continues);
+		return state.end === "ok" || state.end === "stopped" ? {
+			end: state.end,
+			reason: state.reason
+		} : void 0;
+	}
+	async #startMirror(stream) {
+		const { sender, poller } = this.#carriers;
+		const state = await this.#readFirstState(FIRST_CHECK_MS);
+		this.#pickIds(state);
+		sender.hurry(stream);
+		if (this.#ending) return;
+		poller.watch(this);
+		this.handleState(state);
+	}
+	async #finish(stream, thrown) {
+		const ending = this.#ending;
+		const unsent = await this.#carriers.sender.finish(stream, ending);
+		if (thrown) throw thrown.error;
+		if (this.#wasClosed) {
+			const details = {
+				code: "connection",
+				maybeDone: stream.maybeDone
+			};
+			throw new WingbeatError("the Api was closed before the answer ended", details);
+		}
+		if (unsent) throw publicError(unsent, stream);
+		return ending;
 	}
 	#interrupt(ending) {
 		const wasReading = !this.#ending;
@@ -947,7 +684,7 @@ var Relay = class {
 		await this.#source?.close();
 	}
 	async #reportEnding(onEnd) {
-		await onEnd({ ...this.#ending });
+		if (!this.#isReplaced) await onEnd?.({ ...this.#ending });
 	}
 	async #catch(step) {
 		try {
@@ -965,7 +702,52 @@ var Relay = class {
 		};
 	}
 };
+// stream/body.js
+var Body = class {
+	#encoder = new TextEncoder();
+	#controller;
+	#error;
+	#maxUnreadBytes;
+	constructor(maxUnreadBytes, onCancel) {
+		this.#maxUnreadBytes = maxUnreadBytes;
+		this.stream = new ReadableStream({
+			start: (controller) => {
+				this.#controller = controller;
+			},
+			pull: () => this.#failIfRead(),
+			cancel: () => {
+				this.#controller = void 0;
+				onCancel?.();
+			}
+		}, {
+			highWaterMark: maxUnreadBytes,
+			size: (bytes) => bytes.length
+		});
+	}
+	get isFull() {
+		return Number(this.#controller?.desiredSize) <= 0;
+	}
+	write(text) {
+		if (!this.#error) this.#controller?.enqueue(this.#encoder.encode(text));
+	}
+	close() {
+		this.#controller?.close();
+		this.#controller = void 0;
+	}
+	fail(error) {
+		this.#error = error;
+		this.#failIfRead();
+	}
+	abort(error) {
+		this.#controller?.error(error);
+		this.#controller = void 0;
+	}
+	#failIfRead() {
+		if (this.#error && this.#controller?.desiredSize === this.#maxUnreadBytes) this.abort(this.#error);
+	}
+};
 // backend/answers.js
+const MAX_UNREAD_BYTES = 4194304;
 var Answers = class {
 	#sender;
 	#transport;
@@ -1005,8 +787,44 @@ var Answers = class {
 		} : null;
 	}
 	async stop(ticket, givenReason) {
-		const { topic, answer } = target(ticket);
+		const target$2 = target(ticket);
 		const reason = stopReason(givenReason);
+		const hasEndedHere = this.#stopOwnWorkers(target$2, reason);
+		try {
+			await this.#publishStop(target$2, reason);
+		} catch (error) {
+			if (!hasEndedHere) throw error;
+		}
+	}
+	async stream(ticket, chunks, options) {
+		const target$1 = target(ticket);
+		checkCallbacks(options, ["onEnd"]);
+		const relay = new Relay(target$1, this.#carriers());
+		return this.#track(relay, relay.run(chunks, options.onEnd));
+	}
+	respond(ticket, chunks, options) {
+		const target$3 = target(ticket);
+		checkCallbacks(options, [
+			"onEnd",
+			"onError",
+			"waitUntil"
+		]);
+		const { onEnd, onError = logError, waitUntil } = options;
+		const body = new Body(MAX_UNREAD_BYTES);
+		const relay = new Relay(target$3, this.#carriers());
+		const done = this.#track(relay, relay.respond(chunks, body, onEnd)).then(() => {}, onError).catch(logError);
+		waitUntil?.(done);
+		return body.stream;
+	}
+	async close() {
+		for (const relay of this.#running.keys()) relay.handleClose();
+		await within(2 * this.#timeoutMs, Promise.allSettled(this.#running.values()));
+	}
+	#stopOwnWorkers(target, reason) {
+		if (!this.#transport.isShareable && !this.#transport.poller) return false;
+		return [...this.#running.keys()].map((relay) => relay.handleStop(target, reason)).includes(true);
+	}
+	#publishStop({ topic, answer }, reason) {
 		const stop = (answer) => piece(topic, {
 			answer,
 			end: "stopped",
@@ -1018,35 +836,29 @@ var Answers = class {
 			if (state?.answer && state.end !== "ok" && state.end !== "stopped") await publish(stop(state.answer));
 		});
 	}
-	async stream(ticket, chunks, options) {
-		const target$1 = target(ticket);
-		checkOptions(options, ["onEnd"]);
-		const { onEnd } = options;
-		if (onEnd !== void 0 && typeof onEnd !== "function") throw wrongType("onEnd as a function", onEnd);
-		const relay = new Relay(target$1, this.#carriers());
-		const result = relay.run(chunks, onEnd);
+	#track(relay, result) {
 		this.#running.set(relay, result);
-		try {
-			return await result;
-		} finally {
-			this.#running.delete(relay);
-		}
-	}
-	async close() {
-		for (const relay of this.#running.keys()) relay.handleClose();
-		await within(2 * this.#timeoutMs, Promise.allSettled(this.#running.values()));
+		return result.finally(() => this.#running.delete(relay));
 	}
 	#carriers() {
 		const transport = this.#transport;
 		const carriers = this.#shared ?? {
 			sender: new PieceSender(this.#sender, this.#timeoutMs, !transport.poller),
 			poller: transport.poller ?? new HttpPoller(this.#sender),
-			random: () => transport.newKey()
+			random: () => transport.newKey(),
+			timeoutMs: this.#timeoutMs
 		};
 		if (transport.isShareable) this.#shared = carriers;
 		return carriers;
 	}
 };
+function checkCallbacks(options, names) {
+	checkOptions(options, names);
+	for (const [name, value] of Object.entries(options)) if (value !== void 0 && typeof value !== "function") throw wrongType(`${name} as a function`, value);
+}
+function logError(error) {
+	console.error("wingbeat: an answer has failed, or hasn't reached its topic:", error);
+}
 // backend/attempts.js
 var Attempts = class {
 	#transport;
@@ -1461,6 +1273,9 @@ var BaseApi = class {
 	async stopAnswer(ticket, reason = "user") {
 		await this.#answers.stop(ticket, reason);
 	}
+	respond(ticket, chunks, options = {}) {
+		return this.#answers.respond(ticket, chunks, options);
+	}
 	stream(ticket, chunks, options = {}) {
 		return this.#answers.stream(ticket, chunks, options);
 	}
@@ -1472,4 +1287,4 @@ var BaseApi = class {
 		if (response?.stored === false) console.error(`wingbeat: /api/revoke: ${response.message ?? "the revocation was not stored"}`);
 	}
 };
-export { userId as _, responseFailure as a, AnswerFailed as c, checkOptions as d, oneOrMany as f, text as g, singleSecret as h, connectionFailure as i, WingbeatError as l, sessionId as m, MAX_TIMEOUT_MS as n, isId as o, quote as p, checkJsonObject as r, utf8Length as s, BaseApi as t, checkObject as u, wrongType as v, classOf as y };
+export { responseFailure as i, MAX_TIMEOUT_MS as n, connectionFailure as r, BaseApi as t };

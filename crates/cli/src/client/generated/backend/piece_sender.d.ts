@@ -49,6 +49,7 @@ export type Message = {
 /** Has timers only while there are streams. */
 export declare class PieceSender {
     #private;
+    isPaced: boolean;
     /**
      * @param {import("./sender.js").Sender} sender
      * @param {number} timeoutMs
@@ -70,4 +71,6 @@ export declare class PieceSender {
      * @param {import("./lifecycle.js").Ending} ending
      */
     finish(stream: Stream, ending: import("./lifecycle.js").Ending): Promise<{} | undefined>;
+    /** Sends the next piece without waiting for the interval. @param {Stream} stream */
+    hurry(stream: Stream): void;
 }

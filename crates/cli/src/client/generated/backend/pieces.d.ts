@@ -22,10 +22,12 @@ export declare class Pieces {
     #private;
     /** @type {Failure | undefined} why text was lost; a page cannot use what follows a hole, so later pieces are empty */
     failure: Failure | undefined;
+    /** @type {((text: string) => void) | undefined} gets all text in whole characters, even after a failure */
+    onText: ((text: string) => void) | undefined;
     /** Whether the next piece gains nothing by waiting: it follows a pause, is full, or leads to the end. */
     get isUrgent(): boolean;
     get isFarAhead(): boolean;
-    /** @param {string} answer @param {string} attempt @param {string} [continues] */
+    /** Until this call, text only gathers. @param {string} answer @param {string} attempt @param {string} [continues] */
     start(answer: string, attempt: string, continues?: string): void;
     /**
      * Adds text, or bytes of UTF-8. Whatever is not valid Unicode becomes U+FFFD.

@@ -1,5 +1,6 @@
 // @ts-nocheck: generated; the types are in the .d.ts files
-import { l as WingbeatError, o as isId, s as utf8Length, t as BaseApi, v as wrongType } from "./api.shared.js";
+import { t as BaseApi } from "./api.shared.js";
+import { R as wrongType, k as WingbeatError, w as utf8Length, x as isId } from "./source.shared.js";
 // backend/fake_state.js
 const FIELDS = {
 	answer: isId,
@@ -41,8 +42,9 @@ function stateAfter(pieces) {
 	return state;
 }
 function apply(state, { attempt: givenAttempt, n = null, end = null, reason = null }) {
+	if (state.end === "ok") return;
 	if (end && n === null) {
-		if (state.end !== "ok" && state.end !== "stopped") Object.assign(state, {
+		if (state.end !== "stopped") Object.assign(state, {
 			end,
 			reason
 		});

@@ -1,5 +1,6 @@
 // @ts-nocheck: generated; the types are in the .d.ts files
-import { _ as userId, a as responseFailure, d as checkOptions, f as oneOrMany, g as text, h as singleSecret, m as sessionId, p as quote, r as checkJsonObject, s as utf8Length, u as checkObject, v as wrongType, y as classOf } from "./api.shared.js";
+import { A as checkObject, F as singleSecret, I as text, L as userId, M as oneOrMany, N as quote, P as sessionId, R as wrongType, j as checkOptions, v as checkJsonObject, w as utf8Length, z as classOf } from "./source.shared.js";
+import { i as responseFailure, r as connectionFailure } from "./api.shared.js";
 // backend/transport.js
 const MAX_RESPONSE_BYTES = 16777216;
 function apiUrl(url) {
@@ -34,6 +35,66 @@ function parseObject(text) {
 	} catch {
 		return;
 	}
+}
+// backend/fetch_transport.js
+var FetchTransport = class {
+	#base;
+	#authorization;
+	#cacheOption = cacheOption();
+	constructor(url, key) {
+		this.#base = apiUrl(url).href;
+		this.#authorization = authorization(key);
+	}
+	newKey() {
+		return crypto.randomUUID();
+	}
+	start(request, report) {
+		const controller = new AbortController();
+		this.#fetch(request, controller.signal).then(report, (error) => {
+			report({ error: isSignal(error) ? error : connectionFailure(error) });
+		});
+		return {
+			isSent: true,
+			abort: () => controller.abort()
+		};
+	}
+	async #fetch({ route, body, idempotencyKey }, signal) {
+		const headers = { authorization: this.#authorization };
+		if (body !== void 0) headers["content-type"] = "application/json";
+		if (idempotencyKey !== void 0) headers["idempotency-key"] = idempotencyKey;
+		const method = body === void 0 ? "GET" : "POST";
+		const options = {
+			...this.#cacheOption,
+			redirect: "manual"
+		};
+		const response = await fetch(this.#base + route, {
+			...options,
+			method,
+			headers,
+			body,
+			signal
+		});
+		return responseOutcome(response.status, await readText(response), () => response.headers.get("retry-after"));
+	}
+};
+function cacheOption() {
+	return "cache" in (globalThis.Request?.prototype ?? {}) ? { cache: "no-store" } : { next: { revalidate: 0 } };
+}
+async function readText(response) {
+	if (!response.body) return "";
+	const reader = response.body.getReader();
+	const decoder = new TextDecoder();
+	let text = "";
+	let bytes = 0;
+	for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+		bytes += chunk.value.length;
+		if (bytes > 16777216) {
+			await reader.cancel();
+			return "";
+		}
+		text += decoder.decode(chunk.value, { stream: true });
+	}
+	return text;
 }
 // backend/token.js
 const TOKEN_HEADER = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9";
@@ -176,4 +237,4 @@ function checkSize(what, value, maxBytes) {
 	if (3 * value.length <= maxBytes || utf8Length(value) <= maxBytes) return value;
 	throw new RangeError(`expected ${what} of at most ${maxBytes} bytes, found ${utf8Length(value)}`);
 }
-export { apiUrl as a, responseOutcome as c, MAX_RESPONSE_BYTES as i, tokenClaims as n, authorization as o, tokenSecret as r, isSignal as s, TOKEN_HEADER as t };
+export { MAX_RESPONSE_BYTES as a, isSignal as c, FetchTransport as i, responseOutcome as l, tokenClaims as n, apiUrl as o, tokenSecret as r, authorization as s, TOKEN_HEADER as t };

@@ -1,29 +1,7 @@
 export type StreamError = Error & {
-    code: "stopped" | "failed" | "superseded" | "silent" | "incomplete" | "no_history" | "refused";
+    code: "stopped" | "failed" | "superseded" | "silent" | "incomplete" | "unreachable" | "no_history" | "refused";
     reason: string | null;
 };
-/**
- * The error with which a `resumableFetch` body fails if the answer isn't complete.
- *
- * The `code` is one of the following:
- *
- * - `stopped`: The answer was stopped. The error's name is `AbortError`, which the AI SDK treats as its own Stop.
- * - `failed`: The worker reported an error.
- * - `superseded`: A newer question or a retry replaced the text so far.
- * - `incomplete`: Part of the answer is missing from the topic's history. You get this error when the answer ends. It
- *   also occurs if the page leaves 16 MiB of the body unread.
- * - `silent`: Nothing arrived for `silenceMs`. Either the worker died or is still queued, or the history expired. With
- *   a watcher on the topic, the limit is 5 seconds once the history has dropped the answer.
- * - `no_history`: The topic doesn't have history enabled.
- * - `refused`: The server rejected the join, or the channel was closed, for example by a kick. A temporary rejection
- *   only delays the answer.
- *
- * `reason` is the reason from the answer's ending, if it has one.
- * @typedef {Error & {
- *   code: "stopped" | "failed" | "superseded" | "silent" | "incomplete" | "no_history" | "refused",
- *   reason: string | null,
- * }} StreamError
- */
 /**
  * A Stop gets the name `AbortError`, because SDKs treat such an error as their own Stop.
  * @param {string} topic

@@ -11,6 +11,7 @@ export type ReaderOptions = {
      */
     isResume: boolean;
     silenceMs: number;
+    token: import("./token.js").TopicToken | undefined;
     signal: AbortSignal | null | undefined;
 };
 /** @implements {Subscriber} */

@@ -1,6 +1,7 @@
 import { Transcript } from "./transcript.js";
 import type { Socket } from "../wingbeat.js";
 import type { StreamError } from "./error.js";
+import type { TopicToken } from "./token.js";
 export type Subscriber = {
     role: "reader" | "watcher";
     /**
@@ -12,9 +13,13 @@ export type Subscriber = {
      */
     handleJoin: () => void;
     /**
-     * the channel has to rejoin, so that time does not count
+     * the channel has to join or rejoin, so that time does not count
      */
     handleInterruption: () => void;
+    /**
+     * a reader has given up waiting for the join
+     */
+    handleUnreachable?: () => void;
     handleGap: () => void;
     /**
      * a piece has shown that the current answer is alive
@@ -35,10 +40,13 @@ export declare class Subscription {
     constructor(socket: Socket, topic: string);
     /** Until then, the transcript may show an answer or an attempt that the rest of the history replaces. */
     get hasCaughtUp(): boolean;
+    /** Whether the application has disconnected the socket, which may be a logout. */
+    get isSocketStopped(): boolean;
     /** @param {Subscriber["role"]} role */
     has(role: Subscriber["role"]): boolean;
-    /** @param {Subscriber} subscriber */
-    add(subscriber: Subscriber): void;
+    /** @param {Subscriber} subscriber @param {TopicToken} token */
+    add(subscriber: Subscriber, token: TopicToken): void;
     /** @param {Subscriber} subscriber */
     remove(subscriber: Subscriber): void;
+    reportUnreachable(): void;
 }

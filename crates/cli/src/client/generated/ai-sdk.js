@@ -1,0 +1,639 @@
+// @ts-nocheck: generated from ai-sdk.js; the types are in ai-sdk.d.ts
+import { useChat } from "@ai-sdk/react";
+import { useEffect, useInsertionEffect, useMemo, useRef, useState } from "react";
+import { resumableFetch, watchAnswers } from "./stream.js";
+import { DefaultChatTransport } from "ai";
+// ai-sdk/turns.js
+const CHAT_HAS_CHANGED = "wingbeat: the chat has changed";
+const MAY_HAVE_RUN = "The answer ended before this tool's result was stored. The tool may have run.";
+function latestOf(messages) {
+	const last = messages.at(-1);
+	if (last?.role !== "assistant" || last.metadata?.ending === void 0) return {
+		answer: null,
+		ending: null
+	};
+	return {
+		answer: last.metadata.answer ?? null,
+		ending: last.metadata.ending
+	};
+}
+const isRunning = (message) => message.role === "assistant" && message.metadata?.ending === null;
+const withMetadata = (message, fields) => ({
+	...message,
+	metadata: {
+		...message.metadata,
+		...fields
+	}
+});
+function withReplies(stored, copy) {
+	const copies = new Map(copy.parts.map((part) => [part.toolCallId, part]));
+	const parts = stored.parts.map((part) => {
+		const reply = part.toolCallId === void 0 ? void 0 : copies.get(part.toolCallId);
+		return reply ? withReply(part, reply) : part;
+	});
+	return {
+		...stored,
+		parts
+	};
+}
+function withReply(part, reply) {
+	if (part.state === "approval-requested") {
+		if (reply.state !== "approval-responded" || reply.approval.id !== part.approval.id) return part;
+		const { approved, reason } = reply.approval;
+		const approval = {
+			...part.approval,
+			approved,
+			...typeof reason === "string" && { reason }
+		};
+		return {
+			...part,
+			state: reply.state,
+			approval
+		};
+	}
+	if (!awaitsResult(part) || part.providerExecuted) return part;
+	if (reply.state === "output-available") return {
+		...part,
+		state: reply.state,
+		output: reply.output ?? null
+	};
+	if (reply.state === "output-error") return {
+		...part,
+		state: reply.state,
+		errorText: reply.errorText
+	};
+	return part;
+}
+function awaitsResult(part) {
+	return part.state === "input-available" || part.state === "approval-responded" && part.approval.approved;
+}
+function close(message, ending) {
+	if (message.role !== "assistant") return message;
+	const parts = message.parts.filter(({ state }) => state !== "input-streaming").map(closePart);
+	const closed = parts.length === message.parts.length && parts.every((part, at) => part === message.parts[at]) ? message : {
+		...message,
+		parts
+	};
+	return isRunning(message) ? withMetadata(closed, { ending }) : closed;
+}
+function closePart(part) {
+	if (part.state === "streaming") return {
+		...part,
+		state: "done"
+	};
+	if (awaitsResult(part)) return {
+		...part,
+		state: "output-error",
+		errorText: MAY_HAVE_RUN
+	};
+	if (part.state === "approval-requested" && part.approval.isAutomatic) {
+		const { approval: _, ...call } = part;
+		return {
+			...call,
+			state: "output-error",
+			errorText: MAY_HAVE_RUN
+		};
+	}
+	if (part.state === "approval-requested" || part.state === "approval-responded") return {
+		...part,
+		state: "output-denied",
+		approval: {
+			...part.approval,
+			approved: false
+		}
+	};
+	return part;
+}
+function isSameJson(a, b) {
+	if (a === b) return true;
+	if (!a || !b || typeof a !== "object" || typeof b !== "object" || Array.isArray(a) !== Array.isArray(b)) return false;
+	return Object.keys({
+		...a,
+		...b
+	}).every((key) => isSameJson(a[key], b[key]));
+}
+// ai-sdk/calls.js
+const LOAD_TIMEOUT_MS = 6e4;
+const STOP_TIMEOUT_MS = 15e3;
+async function loadChat(backend) {
+	const messages = await (await call(backend, { signal: AbortSignal.timeout(LOAD_TIMEOUT_MS) })).json();
+	if (!(Array.isArray(messages) && messages.every((message) => Array.isArray(message?.parts)))) throw new TypeError(`expected a list of messages from GET ${backend.api}: return storedChat's get()`);
+	return messages;
+}
+async function stopAnswer(backend, answer) {
+	await call(backend, {
+		method: "DELETE",
+		headers: { "content-type": "application/json" },
+		body: JSON.stringify({ answer }),
+		keepalive: true,
+		signal: AbortSignal.timeout(STOP_TIMEOUT_MS)
+	});
+}
+function ask({ api, fetch, transport }, request, seen) {
+	const body = {
+		...request.body,
+		seen
+	};
+	if (transport) return transport.sendMessages({
+		...request,
+		body
+	});
+	return new DefaultChatTransport({
+		api,
+		fetch
+	}).sendMessages({
+		...request,
+		body,
+		messages: request.messages.slice(-1)
+	});
+}
+function readTopic(socket, ticket, abortSignal) {
+	const fetch = resumableFetch(socket, { fetch: async () => Response.json(ticket, { status: 202 }) });
+	const request = {
+		chatId: "",
+		messages: [],
+		messageId: void 0,
+		abortSignal
+	};
+	return new DefaultChatTransport({ fetch }).sendMessages({
+		...request,
+		trigger: "submit-message"
+	});
+}
+const isOutdated = (error) => Boolean(error?.message?.includes(CHAT_HAS_CHANGED));
+const isTemporary = ({ status = 503 }) => status >= 500 || status === 408 || status === 429;
+async function call({ api, fetch = globalThis.fetch }, init) {
+	const response = await fetch(api, init);
+	if (response.ok) return response;
+	const { status } = response;
+	const text = await response.text();
+	throw Object.assign(new Error(text || `${init.method ?? "GET"} ${api} has returned ${status}`), { status });
+}
+// ai-sdk/merge.js
+function merge(stored, shown, { keepsReplies }) {
+	const copies = new Map(shown.map((message) => [message.id, message]));
+	const merged = stored.map((message, position) => {
+		const copy = copies.get(message.id);
+		if (!copy) return message;
+		let next = message;
+		if (isIncomplete(message)) next = withUnstoredParts(message, copy);
+		else if (keepsReplies && position === stored.length - 1) next = withReplies(message, copy);
+		return isSameJson(next, copy) ? copy : next;
+	});
+	return merged.length === shown.length && merged.every((message, position) => message === shown[position]) ? shown : merged;
+}
+function isIncomplete({ role, metadata }) {
+	return role === "assistant" && metadata?.ending !== void 0 && metadata.ending?.end !== "ok";
+}
+function withUnstoredParts(message, copy) {
+	const { ending } = message.metadata;
+	const { parts } = ending ? close(copy, ending) : copy;
+	return {
+		...message,
+		parts: [...message.parts, ...parts.slice(message.parts.length)]
+	};
+}
+function isQuestion(message, question) {
+	const contentOf = ({ parts }) => parts.map(({ text, url, data }) => text ?? url ?? data ?? null);
+	return message?.id === question.id && isSameJson(contentOf(message), contentOf(question));
+}
+function respondsTo(stored, message) {
+	return message.role === "user" ? isQuestion(stored.at(-2), message) : stored.at(-1)?.id === message.id;
+}
+// ai-sdk/reading.js
+const quietEnd = () => Object.assign(new Error("the answer has ended early"), { name: "AbortError" });
+var Reading = class {
+	#abort = new AbortController();
+	signal = this.#abort.signal;
+	#output;
+	stream = new ReadableStream({
+		start: (controller) => {
+			this.#output = controller;
+		},
+		cancel: () => {
+			this.#output = void 0;
+			this.cut();
+		}
+	});
+	#role;
+	#listener;
+	#sources = 0;
+	#chunks = 0;
+	#verdict;
+	#isStopped = false;
+	constructor(role, listener) {
+		this.#role = role;
+		this.#listener = listener;
+	}
+	async add(source) {
+		this.#sources += 1;
+		let error;
+		try {
+			const reader = (await source).getReader();
+			for (let count = 1; !this.signal.aborted; count++) {
+				const { done, value } = await reader.read();
+				if (done) break;
+				if (count > this.#chunks && !this.signal.aborted) this.#take(value);
+			}
+			if (this.#verdict) this.#end(this.#verdict.type === "finish" && !this.#isStopped ? "whole" : "cut");
+		} catch (thrown) {
+			error = thrown;
+		}
+		this.#sources -= 1;
+		const hasRequestFailed = error && this.#role === "asker" && this.#chunks === 0;
+		if (this.#sources === 0) this.#end(hasRequestFailed ? "failed" : "cut", error);
+		return error;
+	}
+	handleStop() {
+		this.#isStopped = true;
+	}
+	cut() {
+		this.#end("cut");
+	}
+	#take(chunk) {
+		this.#chunks += 1;
+		if (chunk.type === "error" || chunk.type === "finish") {
+			if (this.#verdict?.type !== "error") this.#verdict = chunk;
+		}
+		if (chunk.type === "data-wingbeat") this.#listener.onName(chunk.data.answer);
+		else if (chunk.type !== "error") this.#output?.enqueue(chunk);
+		this.#listener.onChunk();
+	}
+	#end(outcome, error) {
+		if (this.signal.aborted) return;
+		this.#abort.abort();
+		this.#listener.onEnd(outcome);
+		const reportsError = this.#verdict?.type === "error" && this.#role === "asker";
+		if (reportsError) this.#output?.enqueue(this.#verdict);
+		if (reportsError || outcome === "whole") this.#output?.close();
+		else this.#output?.error(outcome === "failed" ? error : quietEnd());
+	}
+};
+// ai-sdk/live_chat.js
+const POLL_MS = 3e3;
+const CONNECTED_POLL_MS = 15e3;
+const STOP_RETRY_MS = 1e3;
+const IDLE = { name: "idle" };
+var LiveChat = class {
+	view = {
+		isRunning: false,
+		ending: null,
+		unsent: void 0,
+		isLoading: true,
+		loadError: void 0
+	};
+	settings = {};
+	#topic;
+	#state = IDLE;
+	#seen;
+	#heard;
+	#unconfirmed = new Map();
+	#onChange;
+	#socket;
+	#loads = 0;
+	#timer;
+	constructor(topic, messages) {
+		this.#topic = topic;
+		this.#seen = latestOf(messages).answer;
+	}
+	open(onChange) {
+		this.#onChange = onChange;
+		onChange(this.view);
+		this.#load();
+		return () => {
+			this.#onChange = void 0;
+			this.#interrupt();
+			this.#state = IDLE;
+		};
+	}
+	watch(socket) {
+		const latestToken = (skipCache) => {
+			const { token = "" } = this.settings;
+			return typeof token === "function" ? token(skipCache) : token;
+		};
+		const token = this.settings.token ? latestToken : void 0;
+		const unwatch = watchAnswers(socket, this.#topic, (state) => this.#handleTopicState(state), { token });
+		this.#socket = socket;
+		if (this.#state.name === "reading") this.#readTopic(this.#state.reading);
+		return () => {
+			this.#socket = void 0;
+			unwatch();
+		};
+	}
+	async send(request) {
+		const { metadata, abortSignal } = request;
+		const isFollowing = metadata instanceof Reading && !metadata.signal.aborted;
+		const reading = isFollowing ? metadata : this.#newReading("asker");
+		abortSignal?.addEventListener("abort", () => reading.cut());
+		if (!isFollowing) this.#ask(reading, {
+			...request,
+			metadata: metadata instanceof Reading ? void 0 : metadata
+		});
+		return reading.stream;
+	}
+	handleFinish() {
+		this.#loadUnlessReading();
+	}
+	stop = async () => {
+		const state = this.#state;
+		if ("ask" in state) state.ask.isStopWanted = true;
+		if (state.name === "asking") return;
+		if (state.name === "reading") state.reading.handleStop();
+		else {
+			this.settings.chat.stop();
+			if (!("ask" in state)) this.#state = {
+				name: "waiting",
+				isWhole: false
+			};
+		}
+		if (this.view.isRunning && this.#seen) await this.#stopAnswer(this.#seen);
+		this.#loadUnlessReading();
+	};
+	async #stopAnswer(answer) {
+		do {
+			try {
+				await stopAnswer(this.settings, answer);
+				if (answer === this.#seen) this.#heard = {
+					answer,
+					ending: {
+						end: "stopped",
+						reason: "user"
+					}
+				};
+				return;
+			} catch (error) {
+				if (!isTemporary(error)) return console.error("wingbeat: cannot stop the answer:", error);
+			}
+			await new Promise((resolve) => setTimeout(resolve, STOP_RETRY_MS));
+		} while (this.#onChange && answer === this.#seen && this.view.isRunning);
+	}
+	async #ask(reading, request) {
+		this.#interrupt();
+		const message = request.messages.at(-1);
+		this.#state = {
+			name: "asking",
+			ask: {
+				message,
+				isStopWanted: false
+			},
+			reading
+		};
+		if (message.role === "user") {
+			this.#unconfirmed.set(message.id, message);
+			this.#show({ unsent: void 0 });
+		}
+		this.#show({ ending: null });
+		await reading.add(this.#post(reading, request));
+		if (!reading.signal.aborted) this.#load();
+	}
+	async #post(reading, request) {
+		try {
+			return await ask(this.settings, {
+				...request,
+				abortSignal: reading.signal
+			}, this.#seen);
+		} catch (error) {
+			if (isOutdated(error)) reading.cut();
+			throw error;
+		}
+	}
+	#follow(message) {
+		const reading = this.#newReading("follower");
+		this.#state = {
+			name: "reading",
+			reading
+		};
+		this.#readTopic(reading);
+		this.settings.chat.sendMessage(void 0, {
+			messageId: message.id,
+			metadata: reading
+		});
+	}
+	#newReading(role) {
+		return new Reading(role, {
+			onName: (answer) => this.#handleName(answer),
+			onChunk: () => this.#loadLater(),
+			onEnd: (outcome) => this.#handleReadingEnd(outcome)
+		});
+	}
+	async #readTopic(reading) {
+		const answer = this.#seen;
+		if (!this.#socket || !answer) return;
+		const error = await reading.add(readTopic(this.#socket, {
+			topic: this.#topic,
+			answer
+		}, reading.signal));
+		if (error?.code === "stopped") this.#heard = {
+			answer,
+			ending: {
+				end: "stopped",
+				reason: error.reason
+			}
+		};
+	}
+	#handleName(answer) {
+		if (this.#state.name !== "asking") return;
+		const { ask, reading } = this.#state;
+		this.#state = {
+			name: "reading",
+			reading
+		};
+		this.#seen = answer;
+		this.#unconfirmed.delete(ask.message.id);
+		this.#show({ isRunning: true });
+		this.#readTopic(reading);
+		if (ask.isStopWanted) this.stop();
+	}
+	#handleReadingEnd(outcome) {
+		const state = this.#state;
+		if (state.name === "asking") this.#state = {
+			name: outcome === "failed" ? "failed" : "refused",
+			ask: state.ask
+		};
+		else this.#state = {
+			name: "waiting",
+			isWhole: outcome === "whole"
+		};
+		this.#loadLater();
+	}
+	#handleTopicState(state) {
+		if (state?.end && state.end !== "ok") this.#heard = {
+			answer: state.answer,
+			ending: {
+				end: state.end,
+				reason: state.reason
+			}
+		};
+		else if (state && state.answer === this.#heard?.answer && this.#heard.ending.reason === "lost") {
+			this.#heard = void 0;
+			if (this.#state.name === "waiting") this.#state = IDLE;
+		}
+		this.#loadUnlessReading();
+	}
+	#interrupt() {
+		if ("reading" in this.#state) this.#state.reading.cut();
+		this.#loads += 1;
+		clearTimeout(this.#timer);
+	}
+	#loadUnlessReading() {
+		if (this.#state.name !== "reading") this.#load();
+	}
+	#loadLater(quietMs = POLL_MS) {
+		clearTimeout(this.#timer);
+		if (!this.#onChange) return;
+		this.#timer = setTimeout(() => {
+			if (this.#state.name === "reading" && this.#socket?.isConnected() && quietMs < CONNECTED_POLL_MS) this.#loadLater(quietMs + POLL_MS);
+			else this.#load();
+		}, POLL_MS);
+	}
+	async #load() {
+		if (!this.#onChange || this.#state.name === "asking") return;
+		clearTimeout(this.#timer);
+		const load = ++this.#loads;
+		let stored;
+		try {
+			stored = await loadChat(this.settings);
+		} catch (error) {
+			if (load === this.#loads) this.#handleLoadError(error);
+			return;
+		}
+		if (load !== this.#loads) return;
+		this.#handleChat(stored);
+		this.#show({
+			isLoading: false,
+			loadError: void 0
+		});
+	}
+	#handleLoadError(loadError) {
+		this.#show({
+			isLoading: false,
+			loadError
+		});
+		if (this.#state.name === "waiting" && this.#state.isWhole || !isTemporary(loadError)) this.#show({ isRunning: false });
+		if (isTemporary(loadError)) this.#loadLater();
+	}
+	#handleChat(stored) {
+		const state = this.#state;
+		const { answer, ending: storedEnding } = latestOf(stored);
+		const isNew = answer !== this.#seen;
+		const isOpen = answer !== null && storedEnding === null;
+		const heard = isOpen && this.#heard?.answer === answer ? this.#heard.ending : null;
+		const isRunning = isOpen && !heard;
+		if (isOpen) this.#loadLater();
+		if (state.name === "reading") {
+			if (isNew || !isRunning) state.reading.cut();
+			return;
+		}
+		if (state.name === "failed" && !isNew) return this.#show({ isRunning });
+		const { chat } = this.settings;
+		const last = stored.at(-1);
+		const follows = isRunning && (isNew || state.name !== "waiting");
+		const keepsReplies = !isNew && (state.name === "idle" || state.name === "waiting" && state.isWhole);
+		const current = heard ? [...stored.slice(0, -1), close(last, heard)] : stored;
+		chat.setMessages((shown) => {
+			const kept = follows ? shown.filter(({ id }) => id !== last.id) : shown;
+			return merge(current, kept, { keepsReplies });
+		});
+		if (isNew) chat.clearError();
+		this.#seen = answer;
+		this.#state = isOpen ? {
+			name: "waiting",
+			isWhole: false
+		} : IDLE;
+		this.#reportUnsent(stored);
+		this.#show({
+			isRunning,
+			ending: storedEnding ?? heard
+		});
+		if (!follows) return;
+		this.#follow(last);
+		if ("ask" in state && state.ask.isStopWanted && respondsTo(stored, state.ask.message)) this.stop();
+	}
+	#reportUnsent(stored) {
+		for (const question of this.#unconfirmed.values()) if (!stored.some((message) => isQuestion(message, question))) this.#show({ unsent: question });
+		this.#unconfirmed.clear();
+	}
+	#show(fields) {
+		const view = {
+			...this.view,
+			...fields
+		};
+		if (Object.keys(fields).every((name) => view[name] === this.view[name])) return;
+		this.view = view;
+		this.#onChange?.(view);
+	}
+};
+// ai-sdk/hook.js
+function useLiveChat({ socket, topic, api, token, fetch, transport, throttle = 50, ...options }) {
+	if (typeof topic !== "string" || !topic) throw new TypeError(`expected a topic name, got ${JSON.stringify(topic)}`);
+	if (typeof api !== "string" || !api) throw new TypeError(`expected the chat's URL as api, got ${JSON.stringify(api)}`);
+	if ("chat" in options) throw new TypeError("expected the options of a chat, got `chat`: useLiveChat creates its own");
+	const { id = topic, generateId = randomUuid } = options;
+	const live = useMemo(() => new LiveChat(topic, options.messages ?? []), [topic, id]);
+	const current = useRef({
+		id,
+		live
+	});
+	const ownTransport = {
+		async sendMessages(request) {
+			if (request.chatId !== current.current.id) throw new Error("cannot send to a chat that the page has left");
+			return current.current.live.send(request);
+		},
+		reconnectToStream: async () => null
+	};
+	const chat = useChat({
+		...options,
+		id,
+		generateId,
+		resume: false,
+		throttle,
+		experimental_throttle: throttle,
+		transport: ownTransport,
+		onFinish(result) {
+			current.current.live.handleFinish();
+			options.onFinish?.(result);
+		}
+	});
+	useInsertionEffect(() => {
+		current.current = {
+			id,
+			live
+		};
+		live.settings = {
+			chat,
+			api,
+			token,
+			fetch,
+			transport
+		};
+	});
+	const [rendered, setRendered] = useState({
+		live,
+		view: live.view
+	});
+	useEffect(() => socket ? live.watch(socket) : void 0, [
+		live,
+		socket,
+		Boolean(token)
+	]);
+	useEffect(() => live.open((view) => setRendered({
+		live,
+		view
+	})), [live]);
+	const { isRunning, ending, unsent, isLoading, loadError } = rendered.live === live ? rendered.view : live.view;
+	const isAnswering = isRunning || chat.status === "submitted" || chat.status === "streaming";
+	return {
+		...chat,
+		stop: live.stop,
+		isAnswering,
+		ending: isAnswering ? null : ending,
+		unsent,
+		isLoading,
+		loadError
+	};
+}
+function randomUuid() {
+	const digit = (from, count) => from + Math.floor(Math.random() * count);
+	return "xxxxxxxx-xxxx-4xxx-yxxx-xxxxxxxxxxxx".replace(/[xy]/g, (place) => (place === "x" ? digit(0, 16) : digit(8, 4)).toString(16));
+}
+export { useLiveChat };
