@@ -17,8 +17,8 @@ export function useOwnChat(socket: Socket | null) {
     token: async () => "token",
     onFinish: ({ message }) => message.metadata?.ending?.reason,
   });
-  const part = chat.messages[0].parts[0];
-  const sum: number | undefined = part.type === "tool-pay" ? part.input?.sum : undefined;
+  const part = chat.messages[0]?.parts[0];
+  const sum: number | undefined = part?.type === "tool-pay" ? part.input?.sum : undefined;
   const end: "ok" | "stopped" | "failed" | undefined = chat.ending?.end;
   const status: number | undefined = chat.loadError?.status;
   if (chat.unsent) chat.sendMessage({ parts: chat.unsent.parts });
@@ -34,12 +34,12 @@ export function useOwnChat(socket: Socket | null) {
 
 export function route(api: Api, model: LanguageModel, body: unknown, stored: Message[]): Promise<Response> {
   storedChat(api, "answer:1", { load: () => ({ version: 0, messages: [] as UIMessage[] }), save: (version, _) => version === 0 });
-  storedChat(api, "answer:1", { load: () => ({ version: 0, messages: JSON.parse("[]") }), save: (_, all) => all[0].role === "user" });
+  storedChat(api, "answer:1", { load: () => ({ version: 0, messages: JSON.parse("[]") }), save: (_, all) => all[0]?.role === "user" });
   // @ts-expect-error: `save` has to say whether it has stored the chat.
   storedChat(api, "answer:1", { load: () => ({ version: 0, messages: stored }), save: async () => {} });
   const chat = storedChat(api, "answer:1", {
     load: async () => ({ version: "etag", messages: stored }),
-    save: async (version, _, { changed, removed }) => version.startsWith(removed[0]) && changed[0].metadata?.ending === null,
+    save: async (version, _, { changed, removed }) => version.startsWith(removed.join()) && changed[0]?.metadata?.ending === null,
   });
   return chat.ask(body, ({ prompt, abortSignal, onError }) =>
     toUIMessageStream({ stream: streamText({ model, tools, prompt, abortSignal }).stream, tools, onError }),

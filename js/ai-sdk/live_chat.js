@@ -173,9 +173,9 @@ export class LiveChat {
       this.#show({ unsent: undefined });
     }
     this.#show({ ending: null });
-    await reading.add(this.#post(reading, request));
-    // The topic may still have the rest. Only the stored chat can tell whether there is any.
-    if (!reading.signal.aborted) this.#load();
+    const error = await reading.add(this.#post(reading, request));
+    // Either the answer was stopped, or a proxy has closed the response and the topic has the rest.
+    if (!error && !reading.signal.aborted) this.#load();
   }
 
   /** @param {Reading} reading @param {SdkRequest} request */
@@ -200,7 +200,7 @@ export class LiveChat {
   #newReading(role) {
     return new Reading(role, {
       onName: (answer) => this.#handleName(answer),
-      onChunk: () => this.#loadLater(),
+      onChunk: () => this.#handleChunk(),
       onEnd: (outcome) => this.#handleReadingEnd(outcome),
     });
   }
@@ -220,9 +220,16 @@ export class LiveChat {
     this.#state = { name: "reading", reading };
     this.#seen = answer;
     this.#unconfirmed.delete(ask.message.id);
-    this.#show({ isRunning: true });
+    // The backend has accepted `seen`, so the page has the current chat even if it hasn't loaded it.
+    this.#show({ isRunning: true, isLoading: false });
     this.#readTopic(reading);
     if (ask.isStopWanted) this.stop();
+  }
+
+  /** The reading is alive, so a load that is under way must not cut it just before its end. */
+  #handleChunk() {
+    this.#loads += 1;
+    this.#loadLater();
   }
 
   /** @param {Outcome} outcome */

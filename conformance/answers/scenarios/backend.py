@@ -9,7 +9,6 @@ from functools import partial
 from typing import Any
 
 from aiohttp import ClientSession, ClientTimeout, web
-
 from wingbeat import AsyncApi
 from wingbeat.ai_sdk import Changes, Message, Turn, stored_chat
 

@@ -127,6 +127,18 @@ const READING = {
     call.finish();
     await chat.untilSettled(OK);
   },
+  async "a tab that has asked before its first load is no longer loading"(chat) {
+    const a = await chat.open();
+    await a.show(new Chat(chat.site).id);
+    a.intercept.GET = () => new Promise(() => {});
+    const loaded = a.show(chat.id);
+    await a.until("the chat is loading", ({ isLoading }) => isLoading);
+    const call = await chat.begin(a);
+    await loaded;
+    delete a.intercept.GET;
+    call.finish();
+    await chat.untilSettled(OK);
+  },
   async "a load that fails is reported, and repeated"(chat) {
     const a = await chat.open({ socket: "none" });
     a.intercept.GET = async () => new Response("Try later", { status: 503 });
