@@ -4,7 +4,7 @@ import { watchAnswers } from "../stream.js";
 import { ask, isOutdated, isTemporary, loadChat, readTopic, stopAnswer } from "./calls.js";
 import { isQuestion, merge, respondsTo } from "./merge.js";
 import { Reading } from "./reading.js";
-import { close, latestOf } from "./turns.js";
+import { close, latestOf, supersede } from "./turns.js";
 
 /** @import { Ending } from "../backend/lifecycle.js" */
 /** @import { AnswerState, TopicToken } from "../stream.js" */
@@ -220,6 +220,8 @@ export class LiveChat {
     this.#state = { name: "reading", reading };
     this.#seen = answer;
     this.#unconfirmed.delete(ask.message.id);
+    // The backend has done the same, and the page loads the chat only after this answer.
+    if (ask.message.role === "user") this.settings.chat.setMessages(supersede);
     // The backend has accepted `seen`, so the page has the current chat even if it hasn't loaded it.
     this.#show({ isRunning: true, isLoading: false });
     this.#readTopic(reading);

@@ -70,8 +70,7 @@ export function accept(stored, { seen, message }, { id, metadata }) {
     const position = stored.findIndex((other) => other.id === message.id);
     if (position >= 0 && stored[position]?.role !== "user") return undefined;
     const before = position < 0 ? stored : stored.slice(0, position);
-    const closed = before.map((earlier) => close(earlier, SUPERSEDED));
-    return [...closed, message, { id, role: "assistant", parts: [], metadata }];
+    return [...supersede(before), message, { id, role: "assistant", parts: [], metadata }];
   }
 
   const last = stored.at(-1);
@@ -79,6 +78,9 @@ export function accept(stored, { seen, message }, { id, metadata }) {
   if (latest.ending && latest.ending.end !== "ok") return undefined;
   return [...stored.slice(0, -1), withMetadata(withReplies(last, message), metadata)];
 }
+
+/** Closes the messages that precede a new question. @param {Message[]} messages */
+export const supersede = (messages) => messages.map((message) => close(message, SUPERSEDED));
 
 /**
  * Takes only two things from a page's copy of a message: decisions, and the results of tools that run in the page.

@@ -265,7 +265,13 @@ const ASKING = {
         tabs[asker].ask("Next?");
         await call.untilAborted();
         await eventually("the partial text is stored", () => chat.storedTexts[1] === "one ");
-        await chat.reply("two");
+        const next = (await chat.model.next()).write("two");
+        for (const tab of tabs) {
+          await tab.untilShows("two");
+          assert.deepEqual(tab.chat.messages[1].parts.filter(({ text }) => text).map(({ state }) => state), ["done"]);
+        }
+        next.finish();
+        await chat.untilSettled(OK);
         assert.deepEqual(chat.storedTexts, ["Why?", "one ", "Next?", "two"]);
         assert.deepEqual(chat.stored[1].metadata.ending, SUPERSEDED);
       },
@@ -448,8 +454,10 @@ const TOOLS = {
   async "a question denies the approval that it skips"(chat) {
     const a = await chat.open();
     await chat.requestApproval(a);
-    a.ask("Next?");
-    await chat.reply("two");
+    const call = await chat.begin(a);
+    assert.equal(toolsOf(a.chat.messages)[0].state, "output-denied");
+    call.finish();
+    await chat.untilSettled(OK);
     assert.deepEqual([chat.model.runs, chat.toolStates], [[], ["output-denied"]]);
   },
   async "the first of two decisions survives a load"(chat) {
