@@ -6,6 +6,10 @@ import { DefaultChatTransport } from "ai";
 // ai-sdk/turns.js
 const CHAT_HAS_CHANGED = "wingbeat: the chat has changed";
 const MAY_HAVE_RUN = "The answer ended before this tool's result was stored. The tool may have run.";
+const SUPERSEDED = {
+	end: "stopped",
+	reason: "superseded"
+};
 function latestOf(messages) {
 	const last = messages.at(-1);
 	if (last?.role !== "assistant" || last.metadata?.ending === void 0) return {
@@ -25,6 +29,7 @@ const withMetadata = (message, fields) => ({
 		...fields
 	}
 });
+const supersede = (messages) => messages.map((message) => close(message, SUPERSEDED));
 function withReplies(stored, copy) {
 	const copies = new Map(copy.parts.map((part) => [part.toolCallId, part]));
 	const parts = stored.parts.map((part) => {
@@ -383,8 +388,7 @@ var LiveChat = class {
 			this.#show({ unsent: void 0 });
 		}
 		this.#show({ ending: null });
-		await reading.add(this.#post(reading, request));
-		if (!reading.signal.aborted) this.#load();
+		if (!await reading.add(this.#post(reading, request)) && !reading.signal.aborted) this.#load();
 	}
 	async #post(reading, request) {
 		try {
@@ -412,7 +416,7 @@ var LiveChat = class {
 	#newReading(role) {
 		return new Reading(role, {
 			onName: (answer) => this.#handleName(answer),
-			onChunk: () => this.#loadLater(),
+			onChunk: () => this.#handleChunk(),
 			onEnd: (outcome) => this.#handleReadingEnd(outcome)
 		});
 	}
@@ -440,9 +444,17 @@ var LiveChat = class {
 		};
 		this.#seen = answer;
 		this.#unconfirmed.delete(ask.message.id);
-		this.#show({ isRunning: true });
+		if (ask.message.role === "user") this.settings.chat.setMessages(supersede);
+		this.#show({
+			isRunning: true,
+			isLoading: false
+		});
 		this.#readTopic(reading);
 		if (ask.isStopWanted) this.stop();
+	}
+	#handleChunk() {
+		this.#loads += 1;
+		this.#loadLater();
 	}
 	#handleReadingEnd(outcome) {
 		const state = this.#state;

@@ -124,8 +124,9 @@ function accept(stored, { seen, message }, { id, metadata }) {
 	if (message.role === "user") {
 		const position = stored.findIndex((other) => other.id === message.id);
 		if (position >= 0 && stored[position]?.role !== "user") return void 0;
+		const before = position < 0 ? stored : stored.slice(0, position);
 		return [
-			...(position < 0 ? stored : stored.slice(0, position)).map((earlier) => close(earlier, SUPERSEDED)),
+			...supersede(before),
 			message,
 			{
 				id,
@@ -140,6 +141,7 @@ function accept(stored, { seen, message }, { id, metadata }) {
 	if (latest.ending && latest.ending.end !== "ok") return void 0;
 	return [...stored.slice(0, -1), withMetadata(withReplies(last, message), metadata)];
 }
+const supersede = (messages) => messages.map((message) => close(message, SUPERSEDED));
 function withReplies(stored, copy) {
 	const copies = new Map(copy.parts.map((part) => [part.toolCallId, part]));
 	const parts = stored.parts.map((part) => {

@@ -67,6 +67,8 @@ export declare function accept(stored: Message[], { seen, message }: {
     id: string;
     metadata: AnswerMetadata;
 }): Message[] | undefined;
+/** Closes the messages that precede a new question. @param {Message[]} messages */
+export declare const supersede: (messages: Message[]) => Message[];
 /**
  * Takes only two things from a page's copy of a message: decisions, and the results of tools that run in the page.
  * @param {Message} stored
