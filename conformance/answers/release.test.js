@@ -133,6 +133,8 @@ for (const [sdk, project] of Object.entries(lastProjects)) {
       await untilParagraphs(page, "Rename it.", before.text + after.text);
     }
     assert.equal(await page.evaluate(() => globalThis.chat.messages[1].parts.find((part) => part.approval).output), "renamed");
+    after.finish();
+    await page.waitForFunction(() => globalThis.chat.status === "ready");
   });
 }
 

@@ -86,6 +86,10 @@ export async function startExampleSite(t, browser) {
  * @returns {Promise<Site & {apis: {close(): Promise<void>}[]}>}
  */
 export async function startManualSite(t, browser, listing) {
+  /** @type {{close(): Promise<void>}[]} */
+  const apis = [];
+  // This hook comes first, because running answers are stored in the project's folder.
+  t.after(() => Promise.all(apis.map((api) => api.close())));
   const files = filesOf(readPage("ai-answers.md"));
   const project = await writeProject({
     ...files,
@@ -98,15 +102,12 @@ export async function startManualSite(t, browser, listing) {
   cluster.spreadPages();
   const model = await startModel(t);
   const env = environmentOf(project, cluster, model);
-  /** @type {{close(): Promise<void>}[]} */
-  const apis = [];
 
   /** @returns {Promise<Backend>} */
   async function startBackend() {
     if (listing === "routes.py") return forwardTo((await startServer(t, ["--factory", "my_app:chat_app"], env)).url);
     const { api, route } = await importWith(join(project, "route.js"), env);
     apis.push(api);
-    t.after(() => api.close());
     return (request) => route(request, "ann", "one");
   }
 
