@@ -136,7 +136,7 @@ class Watcher {
 
   /** @param {StreamError} error */
   handleFailure(error) {
-    console.error("wingbeat:", error);
+    console.error(`wingbeat: ${/** @type {Error} */ (error.cause).message}`, error);
     this.#isUnreachable = false;
     this.#absence.stop();
     this.update();

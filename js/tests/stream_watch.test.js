@@ -270,6 +270,7 @@ test("a topic without a history is logged, and its endings are still reported", 
   await broadcast(a(0, "x", { end: "ok" }));
   assert.deepEqual([answer.outcome, take()], ["no_history", [null, "ok"]]);
   assert.deepEqual(error.mock.calls.map((call) => call.arguments[1].code), ["no_history"]);
+  assert.match(error.mock.calls[0]?.arguments[0], /--history/);
 });
 
 test("a rejected join is logged, and the next question joins again without the earlier text", async (t) => {
