@@ -739,7 +739,7 @@ var Watcher = class {
 		this.#awaitPiece();
 	}
 	handleFailure(error) {
-		console.error("wingbeat:", error);
+		console.error(`wingbeat: ${error.cause.message}`, error);
 		this.#isUnreachable = false;
 		this.#absence.stop();
 		this.update();
