@@ -44,6 +44,12 @@ function read(socket, { topic = TOPIC, silenceMs } = {}) {
   return answer;
 }
 
+/** Checks the error's code, and the details in its cause. */
+async function failsWith({ whole }, code, details) {
+  await assert.rejects(whole, { code });
+  await whole.catch(({ cause }) => assert.match(cause.message, details));
+}
+
 const disconnect = (socket) => new Promise((resolve) => socket.disconnect(resolve));
 const untilJoined = (socket) => eventually("the page joins", () => socket.channels[0]?.history.at);
 
@@ -95,7 +101,7 @@ test("a page that has followed the start needs no history of it, but a later one
   const reloaded = read(connect(server));
   await write(40, "ok");
   for (const { whole } of [early, resumed]) assert.equal(await whole, text.repeat(41));
-  await assert.rejects(reloaded.whole, { code: "incomplete", message: /piece 0 is missing/ });
+  await failsWith(reloaded, "incomplete", /piece 0 is missing/);
   assert.equal(reloaded.text, "");
 });
 
@@ -133,16 +139,16 @@ test("an answer whose history has expired is silent, and not empty", limit, asyn
     read(socket, { silenceMs: 200 }).whole.then((text) => assert.equal(text, textOf(3)), (error) => error),
   );
   assert.equal(error.code, "silent");
-  assert.match(error.message, /history has expired/);
+  assert.match(error.cause.message, /history has expired/);
 });
 
 test("a topic without a history fails at once, and the error names the option", limit, async (t) => {
-  await assert.rejects(read(connect(await serve(t, ALLOW))).whole, { code: "no_history", message: /--history/ });
+  await failsWith(read(connect(await serve(t, ALLOW))), "no_history", /--history/);
 });
 
 test("another user's topic is rejected", limit, async (t) => {
   const socket = connect(await serve(t, `${ALLOW} --history answer:*`));
-  await assert.rejects(read(socket, { topic: "answer:8:a" }).whole, { code: "refused", message: /answer:8:a.*rejected the join/ });
+  await failsWith(read(socket, { topic: "answer:8:a" }), "refused", /answer:8:a.*rejected the join/);
 });
 
 for (const route of ["kick", "revoke"]) {
