@@ -3,7 +3,8 @@
 import { DefaultChatTransport } from "ai";
 
 import { resumableFetch } from "../stream.js";
-import { CHAT_HAS_CHANGED } from "./turns.js";
+import { respondsTo } from "./merge.js";
+import { CHAT_HAS_CHANGED, latestOf } from "./turns.js";
 
 /** @import { ChatTransport } from "ai" */
 /** @import { Socket } from "../wingbeat.js" */
@@ -16,6 +17,8 @@ import { CHAT_HAS_CHANGED } from "./turns.js";
 /** Long enough for a large chat on a slow network. */
 const LOAD_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 15_000;
+/** How long `stopRequest` waits before each of its tries. */
+const STOP_DELAYS_MS = [0, 500, 1000, 2000, 4000, 8000];
 
 /** @param {Backend} backend @returns {Promise<Message[]>} */
 export async function loadChat(backend) {
@@ -35,6 +38,27 @@ export async function stopAnswer(backend, answer) {
     keepalive: true,
     signal: AbortSignal.timeout(STOP_TIMEOUT_MS),
   });
+}
+
+/**
+ * Stops the answer to a request that may still be on its way, for a page that has left the chat.
+ * @param {Backend} backend
+ * @param {Message} message the request's
+ * @param {string | null} seen the request's
+ */
+export async function stopRequest(backend, message, seen) {
+  for (const delay of STOP_DELAYS_MS) {
+    await new Promise((resolve) => setTimeout(resolve, delay));
+    try {
+      const stored = await loadChat(backend);
+      const { answer } = latestOf(stored);
+      if (answer === seen) continue;
+      if (answer && respondsTo(stored, message)) await stopAnswer(backend, answer);
+      return;
+    } catch (error) {
+      if (!isTemporary(/** @type {CallError} */ (error))) return console.error("wingbeat: cannot stop the answer:", error);
+    }
+  }
 }
 
 /** @param {Backend} backend @param {SdkRequest} request @param {string | null} seen */

@@ -105,6 +105,7 @@ export function useLiveChat({ socket, topic, api, token, fetch, transport, throt
   const isAnswering = isRunning || chat.status === "submitted" || chat.status === "streaming";
   return {
     ...chat,
+    regenerate: live.regenerate,
     stop: live.stop,
     isAnswering,
     ending: isAnswering ? null : ending,

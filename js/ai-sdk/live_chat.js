@@ -1,10 +1,10 @@
 // Keeps the state of an AI SDK chat equal to the stored chat and its running answer. It uses no framework.
 
 import { watchAnswers } from "../stream.js";
-import { ask, isOutdated, isTemporary, loadChat, readTopic, stopAnswer } from "./calls.js";
-import { isQuestion, merge, respondsTo } from "./merge.js";
+import { ask, isOutdated, isTemporary, loadChat, readTopic, stopAnswer, stopRequest } from "./calls.js";
+import { merge, respondsTo } from "./merge.js";
 import { Reading } from "./reading.js";
-import { close, latestOf, supersede } from "./turns.js";
+import { close, isQuestion, keptParts, latestOf, supersede } from "./turns.js";
 
 /** @import { Ending } from "../backend/lifecycle.js" */
 /** @import { AnswerState, TopicToken } from "../stream.js" */
@@ -15,7 +15,7 @@ import { close, latestOf, supersede } from "./turns.js";
 
 /**
  * A request of this page whose answer has no name yet.
- * @typedef {{ message: Message, isStopWanted: boolean }} Ask
+ * @typedef {{ message: Message, isStopWanted: boolean, post: AbortController }} Ask
  */
 /**
  * What the page is doing.
@@ -23,7 +23,7 @@ import { close, latestOf, supersede } from "./turns.js";
  * | state | meaning | a load of the chat |
  * |---|---|---|
  * | `idle` | It shows the stored chat. | is shown, and a running answer is followed |
- * | `asking` | Its request awaits the first chunk. | doesn't happen |
+ * | `asking` | Its request awaits the first chunk. | ends the request if it has a newer answer |
  * | `failed` | Its request has failed, and stays for the SDK's Retry. | is shown only if it has a newer answer |
  * | `refused` | Its request has ended without an answer or an error. | is shown |
  * | `reading` | It reads the answer `seen`. | ends the reading if that answer has ended |
@@ -47,6 +47,7 @@ import { close, latestOf, supersede } from "./turns.js";
  * @typedef {object} SdkChat
  * @property {(change: (messages: any[]) => any[]) => void} setMessages
  * @property {(message: undefined, options: any) => unknown} sendMessage
+ * @property {(options: any) => unknown} regenerate
  * @property {() => unknown} stop
  * @property {() => void} clearError
  */
@@ -57,6 +58,10 @@ const POLL_MS = 3000;
 /** The same while the page can read the topic, which normally tells it everything. */
 const CONNECTED_POLL_MS = 15_000;
 const STOP_RETRY_MS = 1000;
+/** After a Stop, a request may take this long to get an answer before it fails. */
+const STOP_WAIT_MS = 10_000;
+/** The ID of a message that only passes the kept parts of a regeneration to the SDK. */
+const KEPT_ID = "wingbeat:kept";
 
 /** @type {State} */
 const IDLE = { name: "idle" };
@@ -71,6 +76,8 @@ export class LiveChat {
   #state = IDLE;
   /** The latest answer that this page has shown. The backend refuses a request that names another. */
   #seen;
+  /** @type {Message[]} the chat of the latest load that was shown */
+  #stored = [];
   /** @type {{ answer: string, ending: Ending } | undefined} an early end that the stored chat lacks if the worker has died */
   #heard;
   /** @type {Map<string, Message>} the questions that were sent and may not be stored, by ID */
@@ -98,6 +105,8 @@ export class LiveChat {
     return () => {
       this.#onChange = undefined;
       this.#interrupt();
+      const state = this.#state;
+      if ("ask" in state && state.ask.isStopWanted) stopRequest(this.settings, state.ask.message, this.#seen);
       this.#state = IDLE;
     };
   }
@@ -125,9 +134,35 @@ export class LiveChat {
     const isFollowing = metadata instanceof Reading && !metadata.signal.aborted;
     const reading = isFollowing ? metadata : this.#newReading("asker");
     abortSignal?.addEventListener("abort", () => reading.cut());
-    if (!isFollowing) this.#ask(reading, { ...request, metadata: metadata instanceof Reading ? undefined : metadata });
+    if (isFollowing) return reading.stream;
+    const own = { ...request, metadata: metadata instanceof Reading ? undefined : metadata };
+    if (request.messages.at(-1)?.id === KEPT_ID) {
+      // The SDK has copied the parts into the message that it will write.
+      this.settings.chat.setMessages((shown) => shown.filter(({ id }) => id !== KEPT_ID));
+      Object.assign(own, { trigger: "regenerate-message", messageId: undefined, messages: request.messages.slice(0, -1) });
+    }
+    this.#ask(reading, own);
     return reading.stream;
   }
+
+  /**
+   * The SDK's own function starts with an empty message, so the parts that the backend keeps would appear only at the end.
+   * @param {{ messageId?: string }} [options]
+   */
+  regenerate = async (options = {}) => {
+    const { chat } = this.settings;
+    const isCurrent = !("reading" in this.#state) && latestOf(this.#stored).answer === this.#seen;
+    let keepsParts = false;
+    chat.setMessages((shown) => {
+      const position = options.messageId ? shown.findIndex(({ id }) => id === options.messageId) : shown.length - 1;
+      const before = shown.slice(0, shown[position]?.role === "assistant" ? position : position + 1);
+      const parts = isCurrent && before.length > 0 ? keptParts(this.#stored, before.at(-1)) : [];
+      keepsParts = parts.length > 0;
+      return keepsParts ? [...before, { id: KEPT_ID, role: "assistant", parts }] : shown;
+    });
+    if (keepsParts) await chat.sendMessage(undefined, { ...options, messageId: KEPT_ID });
+    else await chat.regenerate(options);
+  };
 
   /** The SDK has finished with a stream, and no longer changes the messages. */
   handleFinish() {
@@ -138,7 +173,7 @@ export class LiveChat {
     const state = this.#state;
     if ("ask" in state) state.ask.isStopWanted = true;
     // A Stop has to name its answer. Aborting the request would leave the model running.
-    if (state.name === "asking") return;
+    if (state.name === "asking") return this.#limitWait(state);
     if (state.name === "reading") state.reading.handleStop();
     else {
       // The SDK may be preparing a request. If it drops a decision, the next load has to restore the buttons.
@@ -148,6 +183,15 @@ export class LiveChat {
     if (this.view.isRunning && this.#seen) await this.#stopAnswer(this.#seen);
     this.#loadUnlessReading();
   };
+
+  /** If the request still arrives after it has failed, a load stops its answer. @param {State & { name: "asking" }} state */
+  #limitWait(state) {
+    setTimeout(() => {
+      if (this.#state !== state) return;
+      state.reading.fail(new Error("The server didn't respond."));
+      state.ask.post.abort();
+    }, STOP_WAIT_MS);
+  }
 
   /** Repeats the request until the backend has confirmed it, or the answer has ended. @param {string} answer */
   async #stopAnswer(answer) {
@@ -166,22 +210,30 @@ export class LiveChat {
   /** @param {Reading} reading @param {SdkRequest} request */
   async #ask(reading, request) {
     this.#interrupt();
+    if ("ask" in this.#state) this.#state.ask.post.abort();
     const message = /** @type {Message} */ (request.messages.at(-1));
-    this.#state = { name: "asking", ask: { message, isStopWanted: false }, reading };
+    const post = new AbortController();
+    this.#state = { name: "asking", ask: { message, isStopWanted: false, post }, reading };
+    // The response may stall although the backend has accepted the request.
+    this.#loadLater();
     if (message.role === "user") {
       this.#unconfirmed.set(message.id, message);
       this.#show({ unsent: undefined });
     }
     this.#show({ ending: null });
-    const error = await reading.add(this.#post(reading, request));
+    const error = await reading.add(this.#post(reading, request, post));
     // Either the answer was stopped, or a proxy has closed the response and the topic has the rest.
     if (!error && !reading.signal.aborted) this.#load();
   }
 
-  /** @param {Reading} reading @param {SdkRequest} request */
-  async #post(reading, request) {
+  /** @param {Reading} reading @param {SdkRequest} request @param {AbortController} post */
+  async #post(reading, request, post) {
     try {
-      return await ask(this.settings, { ...request, abortSignal: reading.signal }, this.#seen);
+      const chunks = await ask(this.settings, { ...request, abortSignal: post.signal }, this.#seen);
+      // Until now, the request had to outlive its reading, so that a user who leaves the chat doesn't lose the question.
+      if (reading.signal.aborted) post.abort();
+      else reading.signal.addEventListener("abort", () => post.abort());
+      return chunks;
     } catch (error) {
       if (isOutdated(error)) reading.cut();
       throw error;
@@ -263,7 +315,7 @@ export class LiveChat {
   }
 
   #loadUnlessReading() {
-    if (this.#state.name !== "reading") this.#load();
+    if (!("reading" in this.#state)) this.#load();
   }
 
   /** @param {number} [quietMs] how long nothing has arrived when the timer fires */
@@ -278,7 +330,7 @@ export class LiveChat {
   }
 
   async #load() {
-    if (!this.#onChange || this.#state.name === "asking") return;
+    if (!this.#onChange) return;
     clearTimeout(this.#timer);
     const load = ++this.#loads;
     let stored;
@@ -310,8 +362,14 @@ export class LiveChat {
     const isOpen = answer !== null && storedEnding === null;
     const heard = isOpen && this.#heard?.answer === answer ? this.#heard.ending : null;
     const isRunning = isOpen && !heard;
-    if (isOpen) this.#loadLater();
+    if (isOpen || state.name === "asking") this.#loadLater();
 
+    if (state.name === "asking") {
+      if (!isNew) return;
+      // The backend has either accepted the request, or will refuse it. The next load shows which.
+      state.reading.cut();
+      return state.ask.post.abort();
+    }
     if (state.name === "reading") {
       if (isNew || !isRunning) state.reading.cut();
       return;
@@ -330,6 +388,7 @@ export class LiveChat {
     });
     if (isNew) chat.clearError();
     this.#seen = answer;
+    this.#stored = stored;
     this.#state = isOpen ? { name: "waiting", isWhole: false } : IDLE;
     this.#reportUnsent(stored);
     this.#show({ isRunning, ending: storedEnding ?? heard });

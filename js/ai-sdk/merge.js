@@ -1,6 +1,6 @@
 // Decides what a page shows when it has loaded the stored chat. This file does no IO.
 
-import { close, isSameJson, withReplies } from "./turns.js";
+import { close, isQuestion, isSameJson, withReplies } from "./turns.js";
 
 /** @import { Message } from "./turns.js" */
 
@@ -38,16 +38,6 @@ function withUnstoredParts(message, copy) {
   const { ending } = message.metadata;
   const { parts } = ending ? close(copy, ending) : copy;
   return { ...message, parts: [...message.parts, ...parts.slice(message.parts.length)] };
-}
-
-/**
- * Tells whether a message of the chat is this question. The backend drops some fields of its parts.
- * @param {Message | undefined} message
- * @param {Message} question
- */
-export function isQuestion(message, question) {
-  const contentOf = (/** @type {Message} */ { parts }) => parts.map(({ text, url, data }) => text ?? url ?? data ?? null);
-  return message?.id === question.id && isSameJson(contentOf(message), contentOf(question));
 }
 
 /**

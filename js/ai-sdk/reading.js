@@ -88,6 +88,11 @@ export class Reading {
     this.#end("cut");
   }
 
+  /** Gives up on a request that has no answer yet. @param {Error} error */
+  fail(error) {
+    this.#end("failed", error);
+  }
+
   /** @param {Chunk} chunk */
   #take(chunk) {
     this.#chunks += 1;

@@ -104,17 +104,28 @@ export function storedChat(api, topic, options) {
     return Response.json(expire(messages, Date.now()), { headers: { "cache-control": "no-store" } });
   }
 
+  /** Stores a request. The database orders the answers, so this needs no call to Wingbeat. @param {ReturnType<typeof parseAsk>} request */
+  async function begin(request) {
+    const answer = newId(request.seen ?? "", crypto.randomUUID());
+    try {
+      return await store.update((stored) => {
+        const now = Date.now();
+        const metadata = { answer, ending: null, deadline: now + maxMs + STORING_MS };
+        return accept(expire(stored, now), request, { id: crypto.randomUUID(), metadata });
+      });
+    } catch (error) {
+      // A save can fail after its commit, and would leave a running answer that nobody writes.
+      const messages = await store.load().then((chat) => chat.messages, () => []);
+      if (latestOf(messages).answer !== answer) throw error;
+      onError(error);
+      return messages;
+    }
+  }
+
   /** @param {unknown} body @param {(turn: Turn<Message>) => unknown} generate */
   async function ask(body, generate) {
     if (typeof generate !== "function") throw wrongType("a function that returns the answer's chunks", generate);
-    const request = parseAsk(body);
-    const messages = await store.update((stored) => {
-      const now = Date.now();
-      // The database orders the answers, so asking needs no call to Wingbeat.
-      const answer = newId(request.seen ?? "", crypto.randomUUID());
-      const metadata = { answer, ending: null, deadline: now + maxMs + STORING_MS };
-      return accept(expire(stored, now), request, { id: crypto.randomUUID(), metadata });
-    });
+    const messages = await begin(parseAsk(body));
     if (!messages) return new Response(CHAT_HAS_CHANGED, { status: 409 });
 
     const writer = new Writer(messages, { store, maxMs, onError });

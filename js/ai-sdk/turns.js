@@ -70,13 +70,47 @@ export function accept(stored, { seen, message }, { id, metadata }) {
     const position = stored.findIndex((other) => other.id === message.id);
     if (position >= 0 && stored[position]?.role !== "user") return undefined;
     const before = position < 0 ? stored : stored.slice(0, position);
-    return [...supersede(before), message, { id, role: "assistant", parts: [], metadata }];
+    return [...supersede(before), message, { id, role: "assistant", parts: keptParts(stored, message), metadata }];
   }
 
   const last = stored.at(-1);
   if (last?.id !== message.id || last.role !== "assistant" || isRunning(last)) return undefined;
   if (latest.ending && latest.ending.end !== "ok") return undefined;
   return [...stored.slice(0, -1), withMetadata(withReplies(last, message), metadata)];
+}
+
+/**
+ * Returns the parts with which the answer to a question starts. If the question is repeated, these are the earlier
+ * answer's parts up to the last tool that has run, so that the model doesn't call it again. Only a finished answer
+ * without an approved tool starts from nothing.
+ * @param {Message[]} stored
+ * @param {Message} question
+ */
+export function keptParts(stored, question) {
+  const position = stored.findIndex((message) => isQuestion(message, question));
+  const earlier = position < 0 ? undefined : stored[position + 1];
+  if (earlier?.role !== "assistant") return [];
+  const closed = close(earlier, SUPERSEDED);
+  const isFinished = closed === earlier && (earlier.metadata?.ending?.end ?? "ok") === "ok";
+  const calls = closed.parts.filter(hasRun);
+  const last = calls.at(-1);
+  if (!last || (isFinished && !calls.some(({ approval }) => approval))) return [];
+  return closed.parts.slice(0, closed.parts.indexOf(last) + 1).filter(({ state }) => state !== "output-denied");
+}
+
+/** Ignores a provider's own tools, such as a search, unless they needed an approval. @param {Part} part */
+function hasRun({ state, providerExecuted, approval }) {
+  return (state === "output-available" || state === "output-error") && (!providerExecuted || Boolean(approval));
+}
+
+/**
+ * Tells whether a message of the chat is this question. The backend drops some fields of its parts.
+ * @param {Message | undefined} message
+ * @param {Message} question
+ */
+export function isQuestion(message, question) {
+  const contentOf = (/** @type {Message} */ { parts }) => parts.map(({ text, url, data }) => text ?? url ?? data ?? null);
+  return message?.id === question.id && isSameJson(contentOf(message), contentOf(question));
 }
 
 /** Closes the messages that precede a new question. @param {Message[]} messages */
@@ -152,7 +186,10 @@ export function close(message, ending) {
 /** @param {Part} part @returns {Part} */
 function closePart(part) {
   if (part.state === "streaming") return { ...part, state: "done" };
-  if (awaitsResult(part)) return { ...part, state: "output-error", errorText: MAY_HAVE_RUN };
+  if (awaitsResult(part) || part.preliminary) {
+    const { output: _output, preliminary: _preliminary, ...call } = part;
+    return { ...call, state: "output-error", errorText: MAY_HAVE_RUN };
+  }
   if (part.state === "approval-requested" && part.approval.isAutomatic) {
     // The backend decides such a request itself, and may have run the tool before its decision was read.
     const { approval: _, ...call } = part;

@@ -18,6 +18,8 @@ import { record, withMetadata } from "./turns.js";
 /** @typedef {{ store: Store, maxMs: number, onError: (error: unknown) => void }} Settings */
 
 const ERROR_CHUNK = { type: "error", errorText: SAFE_ERROR_TEXT };
+/** The waits between the tries to store an answer's end. They fit into the time that its deadline leaves. */
+const STORE_DELAYS_MS = [500, 1000, 2000, 4000];
 
 export class Writer {
   #messages;
@@ -76,8 +78,21 @@ export class Writer {
     try {
       message = await fold(this.#message, [...this.#opening, ...this.#chunks]);
     } catch (error) {
-      await this.#store(await this.#withResults(), { end: "failed", reason: "error" });
+      await this.#storeEnd(await this.#withResults(), { end: "failed", reason: "error" });
       throw error;
+    }
+    await this.#storeEnd(message, ending);
+  }
+
+  /** Nothing else has the answer, so it must survive a short outage of the database. @param {Message} message @param {Ending} ending */
+  async #storeEnd(message, ending) {
+    for (const delay of STORE_DELAYS_MS) {
+      try {
+        return await this.#store(message, ending);
+      } catch (error) {
+        this.#settings.onError(error);
+      }
+      await new Promise((resolve) => setTimeout(resolve, delay));
     }
     await this.#store(message, ending);
   }

@@ -136,6 +136,33 @@ for (const [sdk, { AnswerFailed, FakeApi, storedChat }] of bundles) {
       assert.deepEqual(errors, ["the database is busy"]);
     });
 
+    for (const [name, failing, commits] of [
+      ["the answer's save fails twice", [2, 3], false],
+      ["the answer's save fails after its commit", [2], true],
+      ["the question's save fails after its commit", [1], true],
+    ]) {
+      test(`an answer is stored although ${name}`, async () => {
+        let saves = 0;
+        const { ask, answer, errors } = start({
+          save(save, ...values) {
+            if (!failing.includes(++saves)) return save(...values);
+            if (commits) save(...values);
+            throw new Error("the database is busy");
+          },
+        });
+        assert.match(await ask(() => [...TEXT, FINISH]), /"finish"/);
+        assert.deepEqual([answer().parts[0].text, answer().metadata.ending.end], ["one", "ok"]);
+        assert.deepEqual(errors, failing.map(() => "the database is busy"));
+      });
+    }
+
+    test("the response fails if no try can store the answer", async () => {
+      let saves = 0;
+      const { ask, errors } = start({ save: (save, ...values) => (++saves === 1 ? save(...values) : assert.fail("down")) });
+      assert.equal(await ask(() => [...TEXT, FINISH]), "cut");
+      assert.deepEqual(errors, Array(5).fill("down"));
+    });
+
     test("a save that loses against another writer is repeated", async () => {
       let saves = 0;
       const { ask, answer } = start({ save: (save, ...values) => ++saves % 3 === 0 && save(...values) });
@@ -146,6 +173,7 @@ for (const [sdk, { AnswerFailed, FakeApi, storedChat }] of bundles) {
     test("a wrong load or save fails the request before the model runs", async () => {
       for (const [options, error] of [
         [{ save: () => false }, /refused 10 times/],
+        [{ save: () => assert.fail("the database is busy") }, /the database is busy/],
         [{ save: () => undefined }, /true or false as the result of save/],
         [{ save: () => ({ rowCount: 0 }) }, /true or false as the result of save/],
         [{ load: () => undefined }, /an array as the `messages` that load returns/],

@@ -12,11 +12,13 @@ import { assertGrows, Chat, holdPosts, OK, STOPPED } from "./chat.js";
 import { SECRET, Site, STACKS, Wingbeat } from "./site.js";
 import { toolsOf } from "./tab.js";
 
+const BUSY = { end: "failed", reason: "busy" };
 const SUPERSEDED = { end: "stopped", reason: "superseded" };
 
 const question = (text = "Why?") => ({ id: randomUUID(), role: "user", parts: [{ type: "text", text }] });
 const neverArrives = () => Promise.reject(new TypeError("Failed to fetch"));
 const losesResponse = (send) => send().then(neverArrives);
+const stalls = (send) => send().then(() => new Promise(() => {}));
 const withQueue = { hook: () => ({ experimental_queue: true }) };
 const sendsToolResults = (ai) => ({ sendAutomaticallyWhen: ai.lastAssistantMessageIsCompleteWithToolCalls });
 
@@ -307,7 +309,7 @@ const ASKING = {
     const call = await chat.begin(a);
     await b.untilShows("one ");
     call.fail(429);
-    await chat.untilSettled({ end: "failed", reason: "busy" });
+    await chat.untilSettled(BUSY);
     assert.deepEqual(a.takeErrors(), ["An error occurred."]);
     assert.doesNotMatch(JSON.stringify(chat.stored), /SECRET/);
     a.chat.regenerate();
@@ -531,9 +533,150 @@ const TOOLS = {
   },
 };
 
+const RETRYING = {
+  ...Object.fromEntries(
+    [
+      ["the asking tab", 0, "connected"],
+      ["another tab", 1, "connected"],
+      ["a tab whose socket is blocked", 0, "blocked"],
+    ].map(([where, retrier, socket]) => [
+      `Retry in ${where} continues from an approved tool's result, however often the model fails`,
+      async (chat) => {
+        const tabs = socket === "blocked" ? [await chat.open({ socket })] : await chat.openTwo();
+        await chat.requestApproval(tabs[0]);
+        tabs[0].decide(true);
+        for (const text of ["one ", "two "]) {
+          const call = (await chat.model.next()).write(text);
+          for (const tab of tabs) await tab.untilShows(`first ${text}`);
+          for (const tab of tabs) assert.deepEqual([tab.chat.messages.length, toolsOf(tab.chat.messages)[0].output], [2, "paid"]);
+          call.fail(429);
+          await chat.untilSettled(BUSY);
+          assert.deepEqual(tabs.flatMap((tab) => tab.takeErrors()), ["An error occurred."]);
+          tabs[retrier].chat.regenerate();
+        }
+        await chat.reply("three");
+        assert.deepEqual([chat.storedTexts, chat.toolStates], [["Why?", "first three"], ["output-available"]]);
+        assert.match(chat.model.calls[3].prompt, /paid/);
+        assert.doesNotMatch(chat.model.calls[3].prompt, /one |two /);
+      },
+    ]),
+  ),
+  async "Regenerate keeps an approved tool of a complete answer, even if its first request fails"(chat) {
+    const [a] = await chat.openTwo();
+    await chat.requestApproval(a);
+    a.decide(true);
+    await chat.reply("then");
+    a.intercept.POST = neverArrives;
+    await a.chat.regenerate({ messageId: a.chat.messages[1].id });
+    assert.deepEqual(a.takeErrors(), ["Failed to fetch"]);
+    delete a.intercept.POST;
+    a.chat.regenerate();
+    const call = (await chat.model.next()).write("again");
+    await a.untilShows("first again");
+    call.finish();
+    await chat.untilSettled(OK);
+    assert.deepEqual(chat.toolStates, ["output-available"]);
+  },
+  async "Regenerate inside an approved tool keeps that it may have run"(chat) {
+    chat.model.holdTools();
+    const [a, b] = await chat.openTwo();
+    await chat.requestApproval(a);
+    a.decide(true);
+    await chat.model.untilToolRuns();
+    await b.until("the answer is running", ({ isAnswering }) => isAnswering);
+    b.chat.regenerate();
+    await chat.reply("then");
+    assert.deepEqual([chat.storedTexts, chat.toolStates], [["Why?", "first then"], ["output-error"]]);
+    assert.match(chat.model.calls[1].prompt, /may have run/);
+  },
+  async "Retry after a decision that never arrived keeps the tool that has run, and no other"(chat) {
+    const a = await chat.open();
+    await chat.requestApproval(a);
+    a.decide(true);
+    (await chat.model.next()).write("second ").callTools("pay");
+    await chat.untilSettled(OK);
+    a.intercept.POST = neverArrives;
+    a.decide(true);
+    await a.until("the request fails", ({ error }) => error);
+    assert.deepEqual(a.takeErrors(), ["Failed to fetch"]);
+    delete a.intercept.POST;
+    a.chat.regenerate();
+    const call = (await chat.model.next()).write("then");
+    await a.untilShows("first then");
+    call.finish();
+    await chat.untilSettled(OK);
+    assert.deepEqual(chat.toolStates, ["output-available"]);
+  },
+};
+
+const STALLS = {
+  ...Object.fromEntries(
+    ["connected", "blocked"].map((socket) => [
+      `with a ${socket} socket, Stop reaches an answer whose response stalls before its first chunk`,
+      async (chat) => {
+        const a = await chat.open({ socket });
+        a.intercept.POST = stalls;
+        a.ask();
+        const call = await chat.model.next();
+        a.chat.stop();
+        await call.untilAborted();
+        await chat.untilSettled(STOPPED);
+        assert.equal(a.chat.unsent, undefined);
+      },
+    ]),
+  ),
+  async "the topic has the answers to a question and a decision whose responses stall before their first chunks"(chat) {
+    const a = await chat.open();
+    a.intercept.POST = stalls;
+    await chat.requestApproval(a);
+    a.decide(true);
+    const call = (await chat.model.next()).write("one ");
+    await a.untilShows("first one ");
+    call.finish();
+    await chat.untilSettled(OK);
+    assert.deepEqual([chat.model.runs.length, a.chat.unsent], [1, undefined]);
+  },
+  async "a question arrives although the tab has left the chat"(chat) {
+    const a = await chat.open();
+    await holdPosts([a], () => a.ask(), () => a.show(new Chat(chat.site).id));
+    await chat.reply("one", []);
+    assert.deepEqual(chat.storedTexts, ["Why?", "one"]);
+  },
+  async "a Stop before the first chunk holds although the tab has left the chat"(chat) {
+    const a = await chat.open();
+    a.intercept.POST = stalls;
+    a.ask();
+    const call = await chat.model.next();
+    a.chat.stop();
+    await a.show(new Chat(chat.site).id);
+    await call.untilAborted();
+    await chat.untilSettled(STOPPED, []);
+  },
+  async "a question whose request stalls becomes unsent when another tab asks"(chat) {
+    const [a, b] = await chat.openTwo();
+    a.intercept.POST = () => new Promise(() => {});
+    a.ask("First?");
+    b.ask("Second?");
+    await chat.reply("one");
+    assert.equal(a.chat.unsent.parts[0].text, "First?");
+  },
+  async "Stop gives up on a request that stalls, and still stops its answer if it arrives later"(chat) {
+    const a = await chat.open();
+    a.intercept.POST = () => {
+      queueMicrotask(a.chat.stop);
+      return new Promise(() => {});
+    };
+    a.ask();
+    await a.until("the request fails", ({ error, isAnswering }) => error && !isAnswering);
+    assert.deepEqual(a.takeErrors(), ["The server didn't respond."]);
+    await chat.send("POST", { seen: null, message: a.chat.messages[0] });
+    await chat.untilSettled(STOPPED);
+  },
+};
+
 test("tabs", async (t) => {
   const wingbeat = await Wingbeat.start(t);
-  const scenarios = Object.entries({ ...READING, ...ASKING, ...STOPPING, ...TOOLS });
+  const scenarios = Object.entries({ ...READING, ...ASKING, ...STOPPING, ...TOOLS, ...RETRYING, ...STALLS });
   for (const stack of STACKS) {
     await t.test(stack.name, { concurrency: 8 }, async (t) => {
       const site = await Site.start(t, stack, wingbeat);

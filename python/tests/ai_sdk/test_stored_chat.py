@@ -1,6 +1,7 @@
 import asyncio
 import contextlib
 import copy
+import itertools
 import json
 import queue
 import threading
@@ -90,6 +91,23 @@ def test_the_response_the_topic_and_the_database_get_the_same_answer(backend):
     assert stored["metadata"]["ending"] == backend.api.ending("t:1") == OK
     assert uuid.UUID(stored["id"]).version == 4
     assert json.loads(backend.call("get")[1]) == [asked, stored]
+
+
+@pytest.mark.parametrize(("failing", "commits"), [([2, 3], False), ([2], True), ([1], True)])
+def test_an_answer_is_stored_although_a_save_fails_before_or_after_its_commit(backend, failing, commits):
+    saves = itertools.count(1)
+
+    def save(*arguments):
+        if next(saves) not in failing:
+            return backend.database.save(*arguments)
+        if commits:
+            backend.database.save(*arguments)
+        raise OSError("the database is busy")
+
+    backend.options["save"] = save
+    _, stored = backend.answer(lambda _: say("a"))
+    assert (stored["parts"][0]["text"], stored["metadata"]["ending"]) == ("a", OK)
+    assert backend.errors.qsize() == len(failing)
 
 
 def test_ten_copies_of_a_request_run_the_model_once(backend):

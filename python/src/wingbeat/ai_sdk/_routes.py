@@ -22,6 +22,8 @@ from wingbeat.ai_sdk._writer import Turn, Writer
 
 # How long a worker may take to store its answer after `max_seconds`.
 _STORING_SECONDS = 10
+# The waits between the tries to store an answer's end.
+_STORE_DELAYS_SECONDS = (0.5, 1, 2, 4)
 _MAX_SAVES = 10
 # A page recognizes a 409 by this text, through any transport.
 _CHAT_HAS_CHANGED = "wingbeat: the chat has changed"
@@ -81,15 +83,8 @@ class Routes(Generic[_Body]):
         return self._reply(204, b"")
 
     async def ask(self, body: object, generate: Callable[[Turn], object]) -> Reply[_Body]:
-        """The database orders the answers, so asking needs no call to Wingbeat."""
-
-        def begin(stored: list[Message]) -> list[Message] | None:
-            deadline = _now_ms() + round((self.max_seconds + _STORING_SECONDS) * 1000)
-            metadata = {"answer": new_id(above=seen or ""), "ending": None, "deadline": deadline}
-            return rules.accept(rules.expire(stored, _now_ms()), seen, message, str(uuid.uuid4()), metadata)
-
         async def on_end(ending: Ending) -> None:
-            await self._record(writer.message(ending))
+            await self._record_end(writer.message(ending))
 
         if not callable(generate):
             raise wrong_type("generate", "a function that takes a Turn", generate)
@@ -97,13 +92,32 @@ class Routes(Generic[_Body]):
             seen, message = parse_ask(body)
         except BadRequest as error:
             return self._reply(400, str(error).encode())
-        messages = await self._update(begin)
+        messages = await self._begin(seen, message)
         if messages is None:
             return self._reply(409, _CHAT_HAS_CHANGED.encode())
         writer = Writer(messages[-1], self.encoder)
         ticket = Ticket(topic=self.topic, answer=messages[-1]["metadata"]["answer"])
         events = self._events(writer, Turn(messages, writer), generate)
         return Reply(self.runtime.respond(ticket, events, on_end, self._report), 200, _STREAM_HEADERS.copy())
+
+    async def _begin(self, seen: str | None, message: Message) -> list[Message] | None:
+        """Stores a request. The database orders the answers, so this needs no call to Wingbeat."""
+        answer = new_id(above=seen or "")
+
+        def accept(stored: list[Message]) -> list[Message] | None:
+            deadline = _now_ms() + round((self.max_seconds + _STORING_SECONDS) * 1000)
+            metadata = {"answer": answer, "ending": None, "deadline": deadline}
+            return rules.accept(rules.expire(stored, _now_ms()), seen, message, str(uuid.uuid4()), metadata)
+
+        try:
+            return await self._update(accept)
+        except Exception as error:
+            # A save can fail after its commit, and would leave a running answer that nobody writes.
+            _, messages = await self._load()
+            if rules.latest_answer(messages) != answer:
+                raise
+            await self.runtime.call(self.on_error, error)
+            return messages
 
     async def _events(
         self, writer: Writer, turn: Turn, generate: Callable[[Turn], object]
@@ -157,6 +171,16 @@ class Routes(Generic[_Body]):
             await self._record(message)
         except Exception as error:  # noqa: BLE001 - `on_error` gets it.
             await self.runtime.call(self.on_error, error)
+
+    async def _record_end(self, message: Message) -> None:
+        """Nothing else has the answer, so it must survive a short outage of the database."""
+        for delay in _STORE_DELAYS_SECONDS:
+            try:
+                return await self._record(message)
+            except Exception as error:  # noqa: BLE001 - `on_error` gets it.
+                await self.runtime.call(self.on_error, error)
+            await self.runtime.sleep(delay)
+        return await self._record(message)
 
     async def _record(self, message: Message) -> None:
         await self._update(lambda stored: rules.record(stored, message))

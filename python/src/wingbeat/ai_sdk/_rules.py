@@ -62,7 +62,8 @@ def accept(
     if sent["role"] == "user":
         # A question, an edit and a regeneration are the same change.
         earlier = [close(message, _SUPERSEDED) for message in stored[:position]]
-        return [*earlier, sent, {"id": new_id, "role": "assistant", "parts": [], "metadata": metadata}]
+        parts = _kept_parts(stored[position:], sent)
+        return [*earlier, sent, {"id": new_id, "role": "assistant", "parts": parts, "metadata": metadata}]
 
     if not stored or position != len(stored) - 1 or is_running(stored[-1]):
         return None
@@ -110,6 +111,36 @@ def _metadata(message: Message) -> dict[str, Any]:
     return metadata if message["role"] == "assistant" and isinstance(metadata, dict) else {}
 
 
+def _kept_parts(replaced: list[Message], question: Message) -> list[Part]:
+    """Returns the parts with which the answer to a question starts.
+
+    If the question is repeated, these are the earlier answer's parts up to the last tool that has run, so that the
+    model doesn't call it again. Only a finished answer without an approved tool starts from nothing.
+    """
+    if len(replaced) < 2 or replaced[1]["role"] != "assistant" or _content(replaced[0]) != _content(question):
+        return []
+    earlier = replaced[1]
+    closed = close(earlier, _SUPERSEDED)
+    ending = _metadata(earlier).get("ending")
+    is_finished = closed == earlier and (not ending or ending["end"] == "ok")
+    calls = {index: part for index, part in enumerate(closed["parts"]) if _has_run(part)}
+    if not calls or (is_finished and not any(call.get("approval") for call in calls.values())):
+        return []
+    return [part for part in closed["parts"][: max(calls) + 1] if part.get("state") != "output-denied"]
+
+
+def _content(question: Message) -> list[object]:
+    """A question from before Wingbeat may have fields that a request loses."""
+    return [part.get("text", part.get("url", part.get("data"))) for part in question["parts"]]
+
+
+def _has_run(part: Part) -> bool:
+    """Ignores a provider's own tools, such as a search, unless they needed an approval."""
+    if part.get("providerExecuted") and not part.get("approval"):
+        return False
+    return part.get("state") in ("output-available", "output-error")
+
+
 def _with_reply(part: Part, reply: Part) -> Part:
     """Takes only two things from the page: a decision, or the result of a tool that runs there."""
     state = reply.get("state")
@@ -138,8 +169,9 @@ def _closed(part: Part) -> Part:
     state = part.get("state")
     if state == "streaming":
         return {**part, "state": "done"}
-    if _awaits_result(part):
-        return {**part, "state": "output-error", "errorText": _MAY_HAVE_RUN}
+    if _awaits_result(part) or part.get("preliminary"):
+        call = {field: value for field, value in part.items() if field not in ("output", "preliminary")}
+        return {**call, "state": "output-error", "errorText": _MAY_HAVE_RUN}
     if state == "approval-requested" and part["approval"].get("isAutomatic"):
         # The backend decides such a request itself, and may have run the tool before its decision was read.
         call = {field: value for field, value in part.items() if field != "approval"}

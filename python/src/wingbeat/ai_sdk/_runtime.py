@@ -5,6 +5,7 @@ The logic is written once, as coroutines. With `Api`, they never wait, so `compl
 
 import asyncio
 import inspect
+import time
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Awaitable, Callable, Iterator
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypeVar
 
@@ -31,6 +32,7 @@ class TimeIsUp(Exception):
 
 class Runtime(Protocol[_Body_co]):
     async def call(self, function: Callable[..., object], *arguments: object) -> object: ...
+    async def sleep(self, seconds: float) -> None: ...
     async def stop_answer(self, ticket: Ticket) -> None: ...
     def chunks(self, generated: Any, deadline: float) -> AsyncGenerator[object, None]: ...
     def respond(self, ticket: Ticket, events: _Events, on_end: _OnEnd, on_error: OnError) -> _Body_co: ...
@@ -47,6 +49,9 @@ class BlockingRuntime:
             result.close()
             raise TypeError("expected load, save and on_error to be ordinary functions (async ones need AsyncApi)")
         return result
+
+    async def sleep(self, seconds: float) -> None:
+        time.sleep(seconds)  # noqa: ASYNC251 - no event loop runs this coroutine.
 
     async def stop_answer(self, ticket: Ticket) -> None:
         self._api.stop_answer(ticket)
@@ -82,6 +87,9 @@ class AsyncRuntime:
     async def call(self, function: Callable[..., object], *arguments: object) -> object:
         result = function(*arguments)
         return await result if inspect.isawaitable(result) else result
+
+    async def sleep(self, seconds: float) -> None:
+        await asyncio.sleep(seconds)
 
     async def stop_answer(self, ticket: Ticket) -> None:
         await self._api.stop_answer(ticket)
