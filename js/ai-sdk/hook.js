@@ -56,7 +56,8 @@ import { LiveChat } from "./live_chat.js";
  * chat.sendMessage({ text: "Why is the sky blue?" });
  * ```
  *
- * The stored chat replaces any changes that you make with `setMessages`.
+ * The stored chat replaces any changes that you make with `setMessages`. `regenerate` continues after the last tool that
+ * has run, unless the answer is finished and has no approved tool.
  * @template {UIMessage} [Message=UIMessage]
  * @param {LiveChatOptions<Message>} options
  * @returns {LiveChatHelpers<Message>}
