@@ -29,6 +29,24 @@ const withMetadata = (message, fields) => ({
 		...fields
 	}
 });
+function keptParts(stored, question) {
+	const position = stored.findIndex((message) => isQuestion(message, question));
+	const earlier = position < 0 ? void 0 : stored[position + 1];
+	if (earlier?.role !== "assistant") return [];
+	const closed = close(earlier, SUPERSEDED);
+	const isFinished = closed === earlier && (earlier.metadata?.ending?.end ?? "ok") === "ok";
+	const calls = closed.parts.filter(hasRun);
+	const last = calls.at(-1);
+	if (!last || isFinished && !calls.some(({ approval }) => approval)) return [];
+	return closed.parts.slice(0, closed.parts.indexOf(last) + 1).filter(({ state }) => state !== "output-denied");
+}
+function hasRun({ state, providerExecuted, approval }) {
+	return (state === "output-available" || state === "output-error") && (!providerExecuted || Boolean(approval));
+}
+function isQuestion(message, question) {
+	const contentOf = ({ parts }) => parts.map(({ text, url, data }) => text ?? url ?? data ?? null);
+	return message?.id === question.id && isSameJson(contentOf(message), contentOf(question));
+}
 const supersede = (messages) => messages.map((message) => close(message, SUPERSEDED));
 function withReplies(stored, copy) {
 	const copies = new Map(copy.parts.map((part) => [part.toolCallId, part]));
@@ -86,11 +104,14 @@ function closePart(part) {
 		...part,
 		state: "done"
 	};
-	if (awaitsResult(part)) return {
-		...part,
-		state: "output-error",
-		errorText: MAY_HAVE_RUN
-	};
+	if (awaitsResult(part) || part.preliminary) {
+		const { output: _output, preliminary: _preliminary, ...call } = part;
+		return {
+			...call,
+			state: "output-error",
+			errorText: MAY_HAVE_RUN
+		};
+	}
 	if (part.state === "approval-requested" && part.approval.isAutomatic) {
 		const { approval: _, ...call } = part;
 		return {
@@ -117,9 +138,44 @@ function isSameJson(a, b) {
 		...b
 	}).every((key) => isSameJson(a[key], b[key]));
 }
+// ai-sdk/merge.js
+function merge(stored, shown, { keepsReplies }) {
+	const copies = new Map(shown.map((message) => [message.id, message]));
+	const merged = stored.map((message, position) => {
+		const copy = copies.get(message.id);
+		if (!copy) return message;
+		let next = message;
+		if (isIncomplete(message)) next = withUnstoredParts(message, copy);
+		else if (keepsReplies && position === stored.length - 1) next = withReplies(message, copy);
+		return isSameJson(next, copy) ? copy : next;
+	});
+	return merged.length === shown.length && merged.every((message, position) => message === shown[position]) ? shown : merged;
+}
+function isIncomplete({ role, metadata }) {
+	return role === "assistant" && metadata?.ending !== void 0 && metadata.ending?.end !== "ok";
+}
+function withUnstoredParts(message, copy) {
+	const { ending } = message.metadata;
+	const { parts } = ending ? close(copy, ending) : copy;
+	return {
+		...message,
+		parts: [...message.parts, ...parts.slice(message.parts.length)]
+	};
+}
+function respondsTo(stored, message) {
+	return message.role === "user" ? isQuestion(stored.at(-2), message) : stored.at(-1)?.id === message.id;
+}
 // ai-sdk/calls.js
 const LOAD_TIMEOUT_MS = 6e4;
 const STOP_TIMEOUT_MS = 15e3;
+const STOP_DELAYS_MS = [
+	0,
+	500,
+	1e3,
+	2e3,
+	4e3,
+	8e3
+];
 async function loadChat(backend) {
 	const messages = await (await call(backend, { signal: AbortSignal.timeout(LOAD_TIMEOUT_MS) })).json();
 	if (!(Array.isArray(messages) && messages.every((message) => Array.isArray(message?.parts)))) throw new TypeError(`expected a list of messages from GET ${backend.api}: return storedChat's get()`);
@@ -133,6 +189,20 @@ async function stopAnswer(backend, answer) {
 		keepalive: true,
 		signal: AbortSignal.timeout(STOP_TIMEOUT_MS)
 	});
+}
+async function stopRequest(backend, message, seen) {
+	for (const delay of STOP_DELAYS_MS) {
+		await new Promise((resolve) => setTimeout(resolve, delay));
+		try {
+			const stored = await loadChat(backend);
+			const { answer } = latestOf(stored);
+			if (answer === seen) continue;
+			if (answer && respondsTo(stored, message)) await stopAnswer(backend, answer);
+			return;
+		} catch (error) {
+			if (!isTemporary(error)) return console.error("wingbeat: cannot stop the answer:", error);
+		}
+	}
 }
 function ask({ api, fetch, transport }, request, seen) {
 	const body = {
@@ -173,37 +243,6 @@ async function call({ api, fetch = globalThis.fetch }, init) {
 	const { status } = response;
 	const text = await response.text();
 	throw Object.assign(new Error(text || `${init.method ?? "GET"} ${api} has returned ${status}`), { status });
-}
-// ai-sdk/merge.js
-function merge(stored, shown, { keepsReplies }) {
-	const copies = new Map(shown.map((message) => [message.id, message]));
-	const merged = stored.map((message, position) => {
-		const copy = copies.get(message.id);
-		if (!copy) return message;
-		let next = message;
-		if (isIncomplete(message)) next = withUnstoredParts(message, copy);
-		else if (keepsReplies && position === stored.length - 1) next = withReplies(message, copy);
-		return isSameJson(next, copy) ? copy : next;
-	});
-	return merged.length === shown.length && merged.every((message, position) => message === shown[position]) ? shown : merged;
-}
-function isIncomplete({ role, metadata }) {
-	return role === "assistant" && metadata?.ending !== void 0 && metadata.ending?.end !== "ok";
-}
-function withUnstoredParts(message, copy) {
-	const { ending } = message.metadata;
-	const { parts } = ending ? close(copy, ending) : copy;
-	return {
-		...message,
-		parts: [...message.parts, ...parts.slice(message.parts.length)]
-	};
-}
-function isQuestion(message, question) {
-	const contentOf = ({ parts }) => parts.map(({ text, url, data }) => text ?? url ?? data ?? null);
-	return message?.id === question.id && isSameJson(contentOf(message), contentOf(question));
-}
-function respondsTo(stored, message) {
-	return message.role === "user" ? isQuestion(stored.at(-2), message) : stored.at(-1)?.id === message.id;
 }
 // ai-sdk/reading.js
 const quietEnd = () => Object.assign(new Error("the answer has ended early"), { name: "AbortError" });
@@ -255,6 +294,9 @@ var Reading = class {
 	cut() {
 		this.#end("cut");
 	}
+	fail(error) {
+		this.#end("failed", error);
+	}
 	#take(chunk) {
 		this.#chunks += 1;
 		if (chunk.type === "error" || chunk.type === "finish") {
@@ -278,6 +320,8 @@ var Reading = class {
 const POLL_MS = 3e3;
 const CONNECTED_POLL_MS = 15e3;
 const STOP_RETRY_MS = 1e3;
+const STOP_WAIT_MS = 1e4;
+const KEPT_ID = "wingbeat:kept";
 const IDLE = { name: "idle" };
 var LiveChat = class {
 	view = {
@@ -291,6 +335,7 @@ var LiveChat = class {
 	#topic;
 	#state = IDLE;
 	#seen;
+	#stored = [];
 	#heard;
 	#unconfirmed = new Map();
 	#onChange;
@@ -308,6 +353,8 @@ var LiveChat = class {
 		return () => {
 			this.#onChange = void 0;
 			this.#interrupt();
+			const state = this.#state;
+			if ("ask" in state && state.ask.isStopWanted) stopRequest(this.settings, state.ask.message, this.#seen);
 			this.#state = IDLE;
 		};
 	}
@@ -330,19 +377,50 @@ var LiveChat = class {
 		const isFollowing = metadata instanceof Reading && !metadata.signal.aborted;
 		const reading = isFollowing ? metadata : this.#newReading("asker");
 		abortSignal?.addEventListener("abort", () => reading.cut());
-		if (!isFollowing) this.#ask(reading, {
+		if (isFollowing) return reading.stream;
+		const own = {
 			...request,
 			metadata: metadata instanceof Reading ? void 0 : metadata
-		});
+		};
+		if (request.messages.at(-1)?.id === KEPT_ID) {
+			this.settings.chat.setMessages((shown) => shown.filter(({ id }) => id !== KEPT_ID));
+			Object.assign(own, {
+				trigger: "regenerate-message",
+				messageId: void 0,
+				messages: request.messages.slice(0, -1)
+			});
+		}
+		this.#ask(reading, own);
 		return reading.stream;
 	}
+	regenerate = async (options = {}) => {
+		const { chat } = this.settings;
+		const isCurrent = !("reading" in this.#state) && latestOf(this.#stored).answer === this.#seen;
+		let keepsParts = false;
+		chat.setMessages((shown) => {
+			const position = options.messageId ? shown.findIndex(({ id }) => id === options.messageId) : shown.length - 1;
+			const before = shown.slice(0, shown[position]?.role === "assistant" ? position : position + 1);
+			const parts = isCurrent && before.length > 0 ? keptParts(this.#stored, before.at(-1)) : [];
+			keepsParts = parts.length > 0;
+			return keepsParts ? [...before, {
+				id: KEPT_ID,
+				role: "assistant",
+				parts
+			}] : shown;
+		});
+		if (keepsParts) await chat.sendMessage(void 0, {
+			...options,
+			messageId: KEPT_ID
+		});
+		else await chat.regenerate(options);
+	};
 	handleFinish() {
 		this.#loadUnlessReading();
 	}
 	stop = async () => {
 		const state = this.#state;
 		if ("ask" in state) state.ask.isStopWanted = true;
-		if (state.name === "asking") return;
+		if (state.name === "asking") return this.#limitWait(state);
 		if (state.name === "reading") state.reading.handleStop();
 		else {
 			this.settings.chat.stop();
@@ -354,6 +432,13 @@ var LiveChat = class {
 		if (this.view.isRunning && this.#seen) await this.#stopAnswer(this.#seen);
 		this.#loadUnlessReading();
 	};
+	#limitWait(state) {
+		setTimeout(() => {
+			if (this.#state !== state) return;
+			state.reading.fail(new Error("The server didn't respond."));
+			state.ask.post.abort();
+		}, STOP_WAIT_MS);
+	}
 	async #stopAnswer(answer) {
 		do {
 			try {
@@ -374,28 +459,35 @@ var LiveChat = class {
 	}
 	async #ask(reading, request) {
 		this.#interrupt();
+		if ("ask" in this.#state) this.#state.ask.post.abort();
 		const message = request.messages.at(-1);
+		const post = new AbortController();
 		this.#state = {
 			name: "asking",
 			ask: {
 				message,
-				isStopWanted: false
+				isStopWanted: false,
+				post
 			},
 			reading
 		};
+		this.#loadLater();
 		if (message.role === "user") {
 			this.#unconfirmed.set(message.id, message);
 			this.#show({ unsent: void 0 });
 		}
 		this.#show({ ending: null });
-		if (!await reading.add(this.#post(reading, request)) && !reading.signal.aborted) this.#load();
+		if (!await reading.add(this.#post(reading, request, post)) && !reading.signal.aborted) this.#load();
 	}
-	async #post(reading, request) {
+	async #post(reading, request, post) {
 		try {
-			return await ask(this.settings, {
+			const chunks = await ask(this.settings, {
 				...request,
-				abortSignal: reading.signal
+				abortSignal: post.signal
 			}, this.#seen);
+			if (reading.signal.aborted) post.abort();
+			else reading.signal.addEventListener("abort", () => post.abort());
+			return chunks;
 		} catch (error) {
 			if (isOutdated(error)) reading.cut();
 			throw error;
@@ -488,7 +580,7 @@ var LiveChat = class {
 		clearTimeout(this.#timer);
 	}
 	#loadUnlessReading() {
-		if (this.#state.name !== "reading") this.#load();
+		if (!("reading" in this.#state)) this.#load();
 	}
 	#loadLater(quietMs = POLL_MS) {
 		clearTimeout(this.#timer);
@@ -499,7 +591,7 @@ var LiveChat = class {
 		}, POLL_MS);
 	}
 	async #load() {
-		if (!this.#onChange || this.#state.name === "asking") return;
+		if (!this.#onChange) return;
 		clearTimeout(this.#timer);
 		const load = ++this.#loads;
 		let stored;
@@ -531,7 +623,12 @@ var LiveChat = class {
 		const isOpen = answer !== null && storedEnding === null;
 		const heard = isOpen && this.#heard?.answer === answer ? this.#heard.ending : null;
 		const isRunning = isOpen && !heard;
-		if (isOpen) this.#loadLater();
+		if (isOpen || state.name === "asking") this.#loadLater();
+		if (state.name === "asking") {
+			if (!isNew) return;
+			state.reading.cut();
+			return state.ask.post.abort();
+		}
 		if (state.name === "reading") {
 			if (isNew || !isRunning) state.reading.cut();
 			return;
@@ -548,6 +645,7 @@ var LiveChat = class {
 		});
 		if (isNew) chat.clearError();
 		this.#seen = answer;
+		this.#stored = stored;
 		this.#state = isOpen ? {
 			name: "waiting",
 			isWhole: false
@@ -636,6 +734,7 @@ function useLiveChat({ socket, topic, api, token, fetch, transport, throttle = 5
 	const isAnswering = isRunning || chat.status === "submitted" || chat.status === "streaming";
 	return {
 		...chat,
+		regenerate: live.regenerate,
 		stop: live.stop,
 		isAnswering,
 		ending: isAnswering ? null : ending,

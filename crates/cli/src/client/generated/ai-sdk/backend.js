@@ -131,7 +131,7 @@ function accept(stored, { seen, message }, { id, metadata }) {
 			{
 				id,
 				role: "assistant",
-				parts: [],
+				parts: keptParts(stored, message),
 				metadata
 			}
 		];
@@ -140,6 +140,24 @@ function accept(stored, { seen, message }, { id, metadata }) {
 	if (last?.id !== message.id || last.role !== "assistant" || isRunning(last)) return void 0;
 	if (latest.ending && latest.ending.end !== "ok") return void 0;
 	return [...stored.slice(0, -1), withMetadata(withReplies(last, message), metadata)];
+}
+function keptParts(stored, question) {
+	const position = stored.findIndex((message) => isQuestion(message, question));
+	const earlier = position < 0 ? void 0 : stored[position + 1];
+	if (earlier?.role !== "assistant") return [];
+	const closed = close(earlier, SUPERSEDED);
+	const isFinished = closed === earlier && (earlier.metadata?.ending?.end ?? "ok") === "ok";
+	const calls = closed.parts.filter(hasRun);
+	const last = calls.at(-1);
+	if (!last || isFinished && !calls.some(({ approval }) => approval)) return [];
+	return closed.parts.slice(0, closed.parts.indexOf(last) + 1).filter(({ state }) => state !== "output-denied");
+}
+function hasRun({ state, providerExecuted, approval }) {
+	return (state === "output-available" || state === "output-error") && (!providerExecuted || Boolean(approval));
+}
+function isQuestion(message, question) {
+	const contentOf = ({ parts }) => parts.map(({ text, url, data }) => text ?? url ?? data ?? null);
+	return message?.id === question.id && isSameJson(contentOf(message), contentOf(question));
 }
 const supersede = (messages) => messages.map((message) => close(message, SUPERSEDED));
 function withReplies(stored, copy) {
@@ -207,11 +225,14 @@ function closePart(part) {
 		...part,
 		state: "done"
 	};
-	if (awaitsResult(part)) return {
-		...part,
-		state: "output-error",
-		errorText: MAY_HAVE_RUN
-	};
+	if (awaitsResult(part) || part.preliminary) {
+		const { output: _output, preliminary: _preliminary, ...call } = part;
+		return {
+			...call,
+			state: "output-error",
+			errorText: MAY_HAVE_RUN
+		};
+	}
 	if (part.state === "approval-requested" && part.approval.isAutomatic) {
 		const { approval: _, ...call } = part;
 		return {
@@ -351,6 +372,12 @@ const ERROR_CHUNK = {
 	type: "error",
 	errorText: SAFE_ERROR_TEXT
 };
+const STORE_DELAYS_MS = [
+	500,
+	1e3,
+	2e3,
+	4e3
+];
 var Writer = class {
 	#messages;
 	#message;
@@ -390,11 +417,22 @@ var Writer = class {
 		try {
 			message = await fold(this.#message, [...this.#opening, ...this.#chunks]);
 		} catch (error) {
-			await this.#store(await this.#withResults(), {
+			await this.#storeEnd(await this.#withResults(), {
 				end: "failed",
 				reason: "error"
 			});
 			throw error;
+		}
+		await this.#storeEnd(message, ending);
+	}
+	async #storeEnd(message, ending) {
+		for (const delay of STORE_DELAYS_MS) {
+			try {
+				return await this.#store(message, ending);
+			} catch (error) {
+				this.#settings.onError(error);
+			}
+			await new Promise((resolve) => setTimeout(resolve, delay));
 		}
 		await this.#store(message, ending);
 	}
@@ -507,21 +545,31 @@ function storedChat(api, topic, options) {
 		const { messages } = await store.load();
 		return Response.json(expire(messages, Date.now()), { headers: { "cache-control": "no-store" } });
 	}
+	async function begin(request) {
+		const answer = newId(request.seen ?? "", crypto.randomUUID());
+		try {
+			return await store.update((stored) => {
+				const now = Date.now();
+				const metadata = {
+					answer,
+					ending: null,
+					deadline: now + maxMs + STORING_MS
+				};
+				return accept(expire(stored, now), request, {
+					id: crypto.randomUUID(),
+					metadata
+				});
+			});
+		} catch (error) {
+			const messages = await store.load().then((chat) => chat.messages, () => []);
+			if (latestOf(messages).answer !== answer) throw error;
+			onError(error);
+			return messages;
+		}
+	}
 	async function ask(body, generate) {
 		if (typeof generate !== "function") throw wrongType("a function that returns the answer's chunks", generate);
-		const request = parseAsk(body);
-		const messages = await store.update((stored) => {
-			const now = Date.now();
-			const metadata = {
-				answer: newId(request.seen ?? "", crypto.randomUUID()),
-				ending: null,
-				deadline: now + maxMs + STORING_MS
-			};
-			return accept(expire(stored, now), request, {
-				id: crypto.randomUUID(),
-				metadata
-			});
-		});
+		const messages = await begin(parseAsk(body));
 		if (!messages) return new Response(CHAT_HAS_CHANGED, { status: 409 });
 		const writer = new Writer(messages, {
 			store,

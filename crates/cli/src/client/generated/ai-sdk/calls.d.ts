@@ -14,6 +14,13 @@ export type CallError = Error & {
 export declare function loadChat(backend: Backend): Promise<Message[]>;
 /** @param {Backend} backend @param {string} answer */
 export declare function stopAnswer(backend: Backend, answer: string): Promise<void>;
+/**
+ * Stops the answer to a request that may still be on its way, for a page that has left the chat.
+ * @param {Backend} backend
+ * @param {Message} message the request's
+ * @param {string | null} seen the request's
+ */
+export declare function stopRequest(backend: Backend, message: Message, seen: string | null): Promise<void>;
 /** @param {Backend} backend @param {SdkRequest} request @param {string | null} seen */
 export declare function ask({ api, fetch, transport }: Backend, request: SdkRequest, seen: string | null): Promise<ReadableStream<import("ai").UIMessageChunk<unknown, import("ai").UIDataTypes>>>;
 /**

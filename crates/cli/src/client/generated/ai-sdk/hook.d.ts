@@ -108,7 +108,8 @@ export type LiveChatHelpers<Message extends UIMessage> = Omit<UseChatHelpers<Mes
  * chat.sendMessage({ text: "Why is the sky blue?" });
  * ```
  *
- * The stored chat replaces any changes that you make with `setMessages`.
+ * The stored chat replaces any changes that you make with `setMessages`. `regenerate` continues after the last tool that
+ * has run, unless the answer is finished and has no approved tool.
  * @template {UIMessage} [Message=UIMessage]
  * @param {LiveChatOptions<Message>} options
  * @returns {LiveChatHelpers<Message>}

@@ -7,6 +7,7 @@ import type { Message } from "./turns.js";
 export type Ask = {
     message: Message;
     isStopWanted: boolean;
+    post: AbortController;
 };
 export type State = {
     name: "idle";
@@ -34,6 +35,7 @@ export type View = {
 export type SdkChat = {
     setMessages: (change: (messages: any[]) => any[]) => void;
     sendMessage: (message: undefined, options: any) => unknown;
+    regenerate: (options: any) => unknown;
     stop: () => unknown;
     clearError: () => void;
 };
@@ -55,6 +57,13 @@ export declare class LiveChat {
     watch(socket: Socket): () => void;
     /** Acts as the SDK's transport. @param {SdkRequest} request @returns {Promise<ReadableStream<any>>} */
     send(request: SdkRequest): Promise<ReadableStream<any>>;
+    /**
+     * The SDK's own function starts with an empty message, so the parts that the backend keeps would appear only at the end.
+     * @param {{ messageId?: string }} [options]
+     */
+    regenerate: (options?: {
+        messageId?: string;
+    }) => Promise<void>;
     /** The SDK has finished with a stream, and no longer changes the messages. */
     handleFinish(): void;
     stop: () => Promise<void>;

@@ -10,12 +10,6 @@ export declare function merge(stored: Message[], shown: Message[], { keepsReplie
     keepsReplies: boolean;
 }): Message[];
 /**
- * Tells whether a message of the chat is this question. The backend drops some fields of its parts.
- * @param {Message | undefined} message
- * @param {Message} question
- */
-export declare function isQuestion(message: Message | undefined, question: Message): boolean;
-/**
  * Tells whether the chat's latest answer responds to a request with this message.
  * @param {Message[]} stored
  * @param {Message} message

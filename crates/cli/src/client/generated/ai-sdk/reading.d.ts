@@ -28,4 +28,6 @@ export declare class Reading {
     /** The user has pressed Stop, so the SDK must not continue the answer, even if it was complete by then. */
     handleStop(): void;
     cut(): void;
+    /** Gives up on a request that has no answer yet. @param {Error} error */
+    fail(error: Error): void;
 }

@@ -67,6 +67,20 @@ export declare function accept(stored: Message[], { seen, message }: {
     id: string;
     metadata: AnswerMetadata;
 }): Message[] | undefined;
+/**
+ * Returns the parts with which the answer to a question starts. If the question is repeated, these are the earlier
+ * answer's parts up to the last tool that has run, so that the model doesn't call it again. Only a finished answer
+ * without an approved tool starts from nothing.
+ * @param {Message[]} stored
+ * @param {Message} question
+ */
+export declare function keptParts(stored: Message[], question: Message): Part[];
+/**
+ * Tells whether a message of the chat is this question. The backend drops some fields of its parts.
+ * @param {Message | undefined} message
+ * @param {Message} question
+ */
+export declare function isQuestion(message: Message | undefined, question: Message): boolean;
 /** Closes the messages that precede a new question. @param {Message[]} messages */
 export declare const supersede: (messages: Message[]) => Message[];
 /**
