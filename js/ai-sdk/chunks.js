@@ -12,10 +12,11 @@ export const NAME_CHUNK = "data-wingbeat";
 /** Replaces the text of an error, which may be confidential. */
 export const SAFE_ERROR_TEXT = "An error occurred.";
 
-/** The reasons for a provider's error codes and HTTP statuses. @type {Map<unknown, string>} */
+/** The reasons for a provider's error codes, error types and HTTP statuses. @type {Map<unknown, string>} */
 const REASONS = new Map(
   /** @type {[string | number, string][]} */ ([
     ["context_length_exceeded", "context"],
+    ["exceed_context_size_error", "context"],
     ["insufficient_quota", "quota"],
     [401, "key"],
     [404, "unknown_model"],
@@ -65,12 +66,14 @@ export function isApprovedResult(message, { type, toolCallId, preliminary }) {
 /**
  * Returns why an answer whose chunks have ended is not complete, or `null` if it is.
  * @param {Chunk[]} chunks The application's chunks.
- * @param {{ code?: unknown, status?: unknown }} error What the provider has said about its error, if anything.
+ * @param {{ code?: unknown, type?: unknown, status?: unknown }} error What the provider has said about its error, if anything.
  * @returns {string | null}
  */
-export function reasonOf(chunks, { code, status }) {
+export function reasonOf(chunks, error) {
   if (chunks.some(({ type }) => type === "abort")) return "timeout";
-  if (chunks.some(({ type }) => type === "error")) return REASONS.get(code) ?? REASONS.get(status) ?? "model";
+  if (chunks.some(({ type }) => type === "error")) {
+    return REASONS.get(error.code) ?? REASONS.get(error.type) ?? REASONS.get(error.status) ?? "model";
+  }
   const finish = chunks.filter(({ type }) => type === "finish").at(-1);
   if (!finish) return "model";
   const finishReason = finish.finishReason ?? "stop";

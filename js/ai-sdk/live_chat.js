@@ -304,6 +304,8 @@ export class LiveChat {
       this.#heard = undefined;
       if (this.#state.name === "waiting") this.#state = IDLE;
     }
+    // The end of the reading has already caused a load.
+    if (this.#state.name === "waiting" && this.#state.isWhole && state?.answer === this.#seen) return;
     this.#loadUnlessReading();
   }
 

@@ -201,5 +201,5 @@ function hasContent({ content }) {
 /** @param {any} thrown An error of the SDK, which wraps the provider's error after retries. */
 function detailsOf(thrown) {
   const error = thrown?.lastError ?? thrown;
-  return { code: error?.data?.error?.code, status: error?.statusCode };
+  return { code: error?.data?.error?.code, type: error?.data?.error?.type, status: error?.statusCode };
 }

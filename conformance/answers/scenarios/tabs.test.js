@@ -141,6 +141,22 @@ const READING = {
     call.finish();
     await chat.untilSettled(OK);
   },
+  async "the topic doesn't repeat the load that follows an answer"(chat) {
+    const [a, b] = await chat.openTwo();
+    const call = await chat.begin(a);
+    await b.untilShows("one ");
+    const release = Promise.withResolvers();
+    let loads = 0;
+    a.intercept.GET = (send) => {
+      if (a.finishes.length > 0) loads += 1;
+      return release.promise.then(send);
+    };
+    call.finish();
+    await chat.untilSettled(OK, [b]);
+    release.resolve();
+    await chat.untilSettled(OK);
+    assert.equal(loads, 1);
+  },
   async "a load that fails is reported, and repeated"(chat) {
     const a = await chat.open({ socket: "none" });
     a.intercept.GET = async () => new Response("Try later", { status: 503 });
@@ -635,6 +651,19 @@ const STALLS = {
     call.finish();
     await chat.untilSettled(OK);
     assert.deepEqual([chat.model.runs.length, a.chat.unsent], [1, undefined]);
+  },
+  async "a denial whose request stalls gives way to another tab's approval"(chat) {
+    const [a, b] = await chat.openTwo();
+    await chat.requestApproval(a);
+    b.intercept.POST = () => new Promise(() => {});
+    b.decide(false);
+    await b.until("the denial is sent", ({ isAnswering }) => isAnswering);
+    a.decide(true);
+    const call = (await chat.model.next()).write("one ");
+    await b.untilShows("first one ");
+    assert.equal(toolsOf(b.chat.messages)[0].approval.approved, true);
+    call.finish();
+    await chat.untilSettled(OK);
   },
   async "a question arrives although the tab has left the chat"(chat) {
     const a = await chat.open();

@@ -24,11 +24,12 @@ TOOL_NAME = "rename_chat"
 
 # The values of `finish_reason` that providers give to a whole answer. Any other one may mean that it is cut off.
 NATURAL_ENDS = ("stop", "stop_sequence", "end_turn", "eos", "eos_token", "tool_calls")
-# The reasons that the page shows, by the provider's `finish_reason`, error code or HTTP status.
+# The reasons that the page shows, by the provider's `finish_reason`, error code, error type or HTTP status.
 REASONS: dict[object, str] = {
     "length": "length",
     "content_filter": "content-filter",
     "context_length_exceeded": "context",
+    "exceed_context_size_error": "context",
     "insufficient_quota": "quota",
     401: "key",
     402: "quota",
@@ -125,4 +126,4 @@ async def next_choice(choices: AsyncGenerator[Choice, None]) -> Choice | None:
         raise AnswerFailed("timeout") from error
     except APIError as error:
         status = getattr(error, "status_code", None)
-        raise AnswerFailed(REASONS.get(error.code) or REASONS.get(status, "model")) from error
+        raise AnswerFailed(REASONS.get(error.code) or REASONS.get(error.type) or REASONS.get(status, "model")) from error

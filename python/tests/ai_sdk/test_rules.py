@@ -81,7 +81,7 @@ def reasons(chunks, error, reason):
         verdict.add(chunk)
     # In Python, a provider's error is an exception.
     if error and any(chunk["type"] == "error" for chunk in chunks):
-        assert provider_reason(error.get("code"), error.get("status")) == reason
+        assert provider_reason(error.get("code"), error.get("type"), error.get("status")) == reason
     else:
         assert verdict.failure() == reason
 

@@ -10,6 +10,7 @@ SAFE_ERROR: UIChunk = {"type": "error", "errorText": "An error occurred."}
 
 _REASONS = {
     "context_length_exceeded": "context",
+    "exceed_context_size_error": "context",
     "insufficient_quota": "quota",
     "401": "key",
     "404": "unknown_model",
@@ -43,9 +44,9 @@ def is_approved_result(message: Message, chunk: UIChunk) -> bool:
     return any(part["toolCallId"] == chunk["toolCallId"] for part in decided)
 
 
-def provider_reason(code: object, status: object) -> str:
-    """Returns the reason for a provider's error code and HTTP status."""
-    return _REASONS.get(str(code)) or _REASONS.get(str(status), "model")
+def provider_reason(code: object, kind: object, status: object) -> str:
+    """Returns the reason for a provider's error code, error type and HTTP status."""
+    return _REASONS.get(str(code)) or _REASONS.get(str(kind)) or _REASONS.get(str(status), "model")
 
 
 class Verdict:

@@ -157,7 +157,7 @@ class Routes(Generic[_Body]):
             if isinstance(error, ExceptionGroup) and error.subgroup(AnswerFailed):
                 raise
             # The errors of OpenAI's and Anthropic's clients have these attributes.
-            reason = provider_reason(getattr(error, "code", None), getattr(error, "status_code", None))
+            reason = provider_reason(*(getattr(error, name, None) for name in ("code", "type", "status_code")))
             raise AnswerFailed(reason) from error
 
     def _report(self, error: Exception) -> object:
