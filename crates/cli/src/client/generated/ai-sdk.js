@@ -572,6 +572,7 @@ var LiveChat = class {
 			this.#heard = void 0;
 			if (this.#state.name === "waiting") this.#state = IDLE;
 		}
+		if (this.#state.name === "waiting" && this.#state.isWhole && state?.answer === this.#seen) return;
 		this.#loadUnlessReading();
 	}
 	#interrupt() {

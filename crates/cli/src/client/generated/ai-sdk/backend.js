@@ -299,6 +299,7 @@ const NAME_CHUNK = "data-wingbeat";
 const SAFE_ERROR_TEXT = "An error occurred.";
 const REASONS = new Map([
 	["context_length_exceeded", "context"],
+	["exceed_context_size_error", "context"],
 	["insufficient_quota", "quota"],
 	[401, "key"],
 	[404, "unknown_model"],
@@ -337,9 +338,9 @@ function isApprovedResult(message, { type, toolCallId, preliminary }) {
 	if (type !== "tool-output-available" && type !== "tool-output-error" || preliminary) return false;
 	return message.parts.some((part) => part.toolCallId === toolCallId && part.state === "approval-responded");
 }
-function reasonOf(chunks, { code, status }) {
+function reasonOf(chunks, error) {
 	if (chunks.some(({ type }) => type === "abort")) return "timeout";
-	if (chunks.some(({ type }) => type === "error")) return REASONS.get(code) ?? REASONS.get(status) ?? "model";
+	if (chunks.some(({ type }) => type === "error")) return REASONS.get(error.code) ?? REASONS.get(error.type) ?? REASONS.get(error.status) ?? "model";
 	const finish = chunks.filter(({ type }) => type === "finish").at(-1);
 	if (!finish) return "model";
 	const finishReason = finish.finishReason ?? "stop";
@@ -519,6 +520,7 @@ function detailsOf(thrown) {
 	const error = thrown?.lastError ?? thrown;
 	return {
 		code: error?.data?.error?.code,
+		type: error?.data?.error?.type,
 		status: error?.statusCode
 	};
 }

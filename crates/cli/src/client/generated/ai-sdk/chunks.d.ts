@@ -32,10 +32,11 @@ export declare function isApprovedResult(message: Message, { type, toolCallId, p
 /**
  * Returns why an answer whose chunks have ended is not complete, or `null` if it is.
  * @param {Chunk[]} chunks The application's chunks.
- * @param {{ code?: unknown, status?: unknown }} error What the provider has said about its error, if anything.
+ * @param {{ code?: unknown, type?: unknown, status?: unknown }} error What the provider has said about its error, if anything.
  * @returns {string | null}
  */
-export declare function reasonOf(chunks: Chunk[], { code, status }: {
+export declare function reasonOf(chunks: Chunk[], error: {
     code?: unknown;
+    type?: unknown;
     status?: unknown;
 }): string | null;
