@@ -23,7 +23,7 @@ import { close, isQuestion, keptParts, latestOf, supersede } from "./turns.js";
  * | state | meaning | a load of the chat |
  * |---|---|---|
  * | `idle` | It shows the stored chat. | is shown, and a running answer is followed |
- * | `asking` | Its request awaits the first chunk. | ends the request if it has a newer answer |
+ * | `asking` | Its request awaits the first chunk. | names its answer, or ends the request if it has another |
  * | `failed` | Its request has failed, and stays for the SDK's Retry. | is shown only if it has a newer answer |
  * | `refused` | Its request has ended without an answer or an error. | is shown |
  * | `reading` | It reads the answer `seen`. | ends the reading if that answer has ended |
@@ -368,9 +368,12 @@ export class LiveChat {
 
     if (state.name === "asking") {
       if (!isNew) return;
-      // The backend has either accepted the request, or will refuse it. The next load shows which.
-      state.reading.cut();
-      return state.ask.post.abort();
+      const { ask, reading } = state;
+      reading.signal.addEventListener("abort", () => ask.post.abort());
+      // The response may only be slow, so the page keeps it, and adds the topic.
+      if (answer && isRunning && respondsTo(stored, ask.message)) reading.handleName(answer);
+      else reading.cut();
+      return;
     }
     if (state.name === "reading") {
       if (isNew || !isRunning) state.reading.cut();

@@ -46,5 +46,9 @@ function withUnstoredParts(message, copy) {
  * @param {Message} message
  */
 export function respondsTo(stored, message) {
-  return message.role === "user" ? isQuestion(stored.at(-2), message) : stored.at(-1)?.id === message.id;
+  if (message.role === "user") return isQuestion(stored.at(-2), message);
+  // Another tab may have decided differently.
+  const decisionsOf = (/** @type {Message} */ { parts }) => parts.flatMap(({ approval }) => approval?.approved ?? []);
+  const last = stored.at(-1);
+  return last?.id === message.id && isSameJson(decisionsOf(last), decisionsOf(message));
 }

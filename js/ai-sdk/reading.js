@@ -6,13 +6,13 @@ import { NAME_CHUNK } from "./chunks.js";
 
 /**
  * @typedef {object} Listener
- * @property {(answer: string) => void} onName the first chunk has named the answer
+ * @property {(answer: string) => void} onName
  * @property {() => void} onChunk
  * @property {(outcome: Outcome) => void} onEnd
  */
 /**
  * `whole` means that the answer has finished and is stored. `failed` means that the request has failed before the
- * answer's first chunk. No other error of a source reaches the SDK.
+ * answer was named. No other error of a source reaches the SDK.
  * @typedef {"whole" | "cut" | "failed"} Outcome
  */
 
@@ -41,6 +41,7 @@ export class Reading {
   #chunks = 0;
   /** @type {Chunk | undefined} the error, or else `finish`, which decides how the stream ends */
   #verdict;
+  #isNamed = false;
   #isStopped = false;
 
   /**
@@ -74,9 +75,15 @@ export class Reading {
       error = thrown;
     }
     this.#sources -= 1;
-    const hasRequestFailed = error && this.#role === "asker" && this.#chunks === 0;
+    const hasRequestFailed = error && this.#role === "asker" && !this.#isNamed;
     if (this.#sources === 0) this.#end(hasRequestFailed ? "failed" : "cut", error);
     return error;
+  }
+
+  /** The first chunk or the stored chat has named the answer. @param {string} answer */
+  handleName(answer) {
+    this.#isNamed = true;
+    this.#listener.onName(answer);
   }
 
   /** The user has pressed Stop, so the SDK must not continue the answer, even if it was complete by then. */
@@ -99,7 +106,7 @@ export class Reading {
     if (chunk.type === "error" || chunk.type === "finish") {
       if (this.#verdict?.type !== "error") this.#verdict = chunk;
     }
-    if (chunk.type === NAME_CHUNK) this.#listener.onName(chunk.data.answer);
+    if (chunk.type === NAME_CHUNK) this.handleName(chunk.data.answer);
     // The SDK stops reading at an error, and the backend has yet to store the answer.
     else if (chunk.type !== "error") this.#output?.enqueue(chunk);
     this.#listener.onChunk();

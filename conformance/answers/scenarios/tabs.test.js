@@ -22,6 +22,11 @@ const stalls = (send) => send().then(() => new Promise(() => {}));
 const withQueue = { hook: () => ({ experimental_queue: true }) };
 const sendsToolResults = (ai) => ({ sendAutomaticallyWhen: ai.lastAssistantMessageIsCompleteWithToolCalls });
 
+/** Keeps a tab from learning through a load that its slow request is outdated. */
+function holdLoadsUntil409(tab) {
+  tab.intercept.GET = (send) => eventually("the request is refused", () => tab.requests.includes("POST 409")).then(send);
+}
+
 /** Opens a tab that runs the tool `page`. */
 async function openWithTool(chat, backend) {
   const onToolCall = async ({ toolCall }) => {
@@ -155,7 +160,7 @@ const READING = {
     await chat.untilSettled(OK, [b]);
     release.resolve();
     await chat.untilSettled(OK);
-    assert.equal(loads, 1);
+    assert.equal(loads, 0, "the only load begins before onFinish");
   },
   async "a load that fails is reported, and repeated"(chat) {
     const a = await chat.open({ socket: "none" });
@@ -212,7 +217,11 @@ const ASKING = {
     await a.until("the request times out", ({ error }) => error);
     assert.deepEqual(a.takeErrors(), ["Failed to fetch"]);
     const deliverFirst = () => chat.send("POST", { seen: null, message: a.chat.messages[0] }, 1);
-    await holdPosts([a], () => a.chat.regenerate(), deliverFirst);
+    const retry = () => {
+      holdLoadsUntil409(a);
+      a.chat.regenerate();
+    };
+    await holdPosts([a], retry, deliverFirst);
     await chat.reply("one");
     assert.deepEqual(chat.storedTexts, ["Why?", "one"]);
     assert.ok(a.requests.includes("POST 409"));
@@ -445,6 +454,7 @@ const TOOLS = {
     const stale = await chat.open({ socket: "none" });
     await holdPosts(tabs, () => tabs.map((tab) => tab.decide(true)));
     await chat.reply("then", tabs);
+    holdLoadsUntil409(stale);
     stale.decide(true);
     await chat.untilSettled(OK);
     assert.deepEqual(chat.storedTexts, ["Why?", "first then"]);
@@ -681,6 +691,27 @@ const STALLS = {
     await call.untilAborted();
     await chat.untilSettled(STOPPED, []);
   },
+  ...Object.fromEntries(
+    ["arrives", "fails"].map((fate) => [
+      `without a socket, a response that ${fate} after a load has found its answer causes no error`,
+      async (chat) => {
+        const a = await chat.open({ socket: "none" });
+        a.intercept.POST = async (send) => {
+          const response = await send();
+          // The first load may predate the answer, and the third begins only after the page has handled the second.
+          const count = a.requests.length + 3;
+          await eventually("the tab loads the running answer", () => a.requests.length >= count);
+          return fate === "arrives" ? response : neverArrives();
+        };
+        a.ask();
+        const call = (await chat.model.next()).write("one ");
+        if (fate === "arrives") await a.untilShows("one ");
+        else await eventually("the reading ends", () => a.finishes.length > 0);
+        call.finish();
+        await chat.untilSettled(OK);
+      },
+    ]),
+  ),
   async "a question whose request stalls becomes unsent when another tab asks"(chat) {
     const [a, b] = await chat.openTwo();
     a.intercept.POST = () => new Promise(() => {});
