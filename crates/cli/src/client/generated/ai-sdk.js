@@ -163,7 +163,10 @@ function withUnstoredParts(message, copy) {
 	};
 }
 function respondsTo(stored, message) {
-	return message.role === "user" ? isQuestion(stored.at(-2), message) : stored.at(-1)?.id === message.id;
+	if (message.role === "user") return isQuestion(stored.at(-2), message);
+	const decisionsOf = ({ parts }) => parts.flatMap(({ approval }) => approval?.approved ?? []);
+	const last = stored.at(-1);
+	return last?.id === message.id && isSameJson(decisionsOf(last), decisionsOf(message));
 }
 // ai-sdk/calls.js
 const LOAD_TIMEOUT_MS = 6e4;
@@ -264,6 +267,7 @@ var Reading = class {
 	#sources = 0;
 	#chunks = 0;
 	#verdict;
+	#isNamed = false;
 	#isStopped = false;
 	constructor(role, listener) {
 		this.#role = role;
@@ -284,9 +288,13 @@ var Reading = class {
 			error = thrown;
 		}
 		this.#sources -= 1;
-		const hasRequestFailed = error && this.#role === "asker" && this.#chunks === 0;
+		const hasRequestFailed = error && this.#role === "asker" && !this.#isNamed;
 		if (this.#sources === 0) this.#end(hasRequestFailed ? "failed" : "cut", error);
 		return error;
+	}
+	handleName(answer) {
+		this.#isNamed = true;
+		this.#listener.onName(answer);
 	}
 	handleStop() {
 		this.#isStopped = true;
@@ -302,7 +310,7 @@ var Reading = class {
 		if (chunk.type === "error" || chunk.type === "finish") {
 			if (this.#verdict?.type !== "error") this.#verdict = chunk;
 		}
-		if (chunk.type === "data-wingbeat") this.#listener.onName(chunk.data.answer);
+		if (chunk.type === "data-wingbeat") this.handleName(chunk.data.answer);
 		else if (chunk.type !== "error") this.#output?.enqueue(chunk);
 		this.#listener.onChunk();
 	}
@@ -627,8 +635,11 @@ var LiveChat = class {
 		if (isOpen || state.name === "asking") this.#loadLater();
 		if (state.name === "asking") {
 			if (!isNew) return;
-			state.reading.cut();
-			return state.ask.post.abort();
+			const { ask, reading } = state;
+			reading.signal.addEventListener("abort", () => ask.post.abort());
+			if (answer && isRunning && respondsTo(stored, ask.message)) reading.handleName(answer);
+			else reading.cut();
+			return;
 		}
 		if (state.name === "reading") {
 			if (isNew || !isRunning) state.reading.cut();

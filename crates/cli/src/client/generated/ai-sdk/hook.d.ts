@@ -109,7 +109,7 @@ export type LiveChatHelpers<Message extends UIMessage> = Omit<UseChatHelpers<Mes
  * ```
  *
  * The stored chat replaces any changes that you make with `setMessages`. `regenerate` continues after the last tool that
- * has run, unless the answer is finished and has no approved tool.
+ * has run, if the answer has an approved tool, has failed or was stopped.
  * @template {UIMessage} [Message=UIMessage]
  * @param {LiveChatOptions<Message>} options
  * @returns {LiveChatHelpers<Message>}

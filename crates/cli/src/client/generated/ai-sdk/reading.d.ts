@@ -1,7 +1,4 @@
 export type Listener = {
-    /**
-     * the first chunk has named the answer
-     */
     onName: (answer: string) => void;
     onChunk: () => void;
     onEnd: (outcome: Outcome) => void;
@@ -25,6 +22,8 @@ export declare class Reading {
      * @returns {Promise<any>}
      */
     add(source: Promise<ReadableStream<any>>): Promise<any>;
+    /** The first chunk or the stored chat has named the answer. @param {string} answer */
+    handleName(answer: string): void;
     /** The user has pressed Stop, so the SDK must not continue the answer, even if it was complete by then. */
     handleStop(): void;
     cut(): void;
