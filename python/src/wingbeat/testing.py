@@ -11,7 +11,7 @@ import asyncio
 import copy
 import json
 import threading
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
 from typing import Any
 from urllib.parse import parse_qsl
 
@@ -212,8 +212,9 @@ class _Answers:
 
 
 class _Backend:
-    def __init__(self, fake: _Fake) -> None:
+    def __init__(self, fake: _Fake, timeout: float) -> None:
         self._fake = fake
+        self._timeout = timeout
         self.sender = self.poller = fake._answers
 
     def run(self, operation: Operation[Result]) -> Result:
@@ -221,6 +222,7 @@ class _Backend:
 
     def close(self) -> None:
         self.sender.close()
+        wait([stream.done for stream in self.sender.streams], self._timeout)
 
 
 class _AsyncBackend:
@@ -265,7 +267,7 @@ class FakeApi(_Fake, Api):
     ) -> None:
         _Fake.__init__(self)
         Api.__init__(self, url, key, timeout=timeout, encoder=encoder)
-        self._backend = PerProcess(lambda: _Backend(self))
+        self._backend = PerProcess(lambda: _Backend(self, timeout))
 
 
 class FakeAsyncApi(_Fake, AsyncApi):
