@@ -9,6 +9,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, TypeAlias, TypeVar
 
 from wingbeat._answer import Chunk
+from wingbeat._canary import Canary
 from wingbeat._lifecycle import Ending, State
 from wingbeat._relay import (
     LAST_CHECK_SECONDS,
@@ -44,9 +45,9 @@ class AsyncRelay:
         self._is_stored = False
         # The work's task, while it reads the iterator.
         self._reader: asyncio.Task[Any] | None = None
-        # While the reader runs, only the end of the loop cancels this task. The reader's own `cancelling()` cannot show
-        # that: before Python 3.13, it stays above 0 after a `TaskGroup` in the iterator has failed.
-        self._canary: asyncio.Task[Any] | None = None
+        # The reader's own `cancelling()` cannot show that the loop is ending: before Python 3.13, it stays above 0 after
+        # a `TaskGroup` in the iterator has failed.
+        self._canary: Canary | None = None
         # `asyncio.wait` would keep a dozen more objects for each answer. A full garbage collection visits all of them
         # and blocks the event loop meanwhile.
         self._work_done: asyncio.Future[None] = self._loop.create_future()
@@ -147,7 +148,7 @@ class AsyncRelay:
             return
         iterator = iterate_any(chunks)
         task = self._reader = asyncio.current_task()
-        canary = self._canary = self._loop.create_task(asyncio.Event().wait())
+        canary = self._canary = Canary.acquire(self._loop)
         try:
             async for chunk in iterator:
                 if self._tap:
@@ -172,8 +173,7 @@ class AsyncRelay:
             raise
         finally:
             self._reader = None
-            if not self._loop.is_closed():
-                canary.cancel()
+            canary.release()
             if task and task.cancelling():
                 task.uncancel()
         await close_any(iterator)
@@ -212,7 +212,7 @@ class AsyncRelay:
 
     def _cancel_reader(self) -> None:
         # A loop that ends has already canceled all tasks. A second time would cut the iterator's cleanup short.
-        if self._reader and self._canary and not self._canary.cancelling():
+        if self._reader and self._canary and not self._canary.is_canceled:
             self._reader.cancel()
 
 

@@ -87,7 +87,7 @@ class Poller:
                 is_due = now() >= poll_at
                 if is_due:
                     poll_at = now() + POLL_SECONDS
-                    self._streams = [stream for stream in self._streams if not stream.done.done()]
+                    self._streams = [stream for stream in self._streams if not stream.is_done]
                     streams = self._streams.copy()
                     if not streams and not reads:
                         self._is_running = False

@@ -29,8 +29,9 @@ class Stream:
         self.ending: Ending | None = None
         # Any thread may call it, when something other than the iterator sets the ending.
         self.on_interrupt: Callable[[], object] = lambda: None
-        # Has the error that `stream` raises, once nothing more will be sent.
-        self.done: Future[WingbeatError | None] = running_future()
+        # Has `done` from its first use, because a future adds a dozen objects to every full garbage collection.
+        # `setdefault` is atomic, so all threads get the same one.
+        self._futures: dict[str, Future[WingbeatError | None]] = {}
         self.closed_error: WingbeatError | None = None
         self.ended_at = math.inf
         # Whether any piece may have arrived.
@@ -44,6 +45,15 @@ class Stream:
         self._is_replaced = False
         self._is_concluded = False
         self._had_state = False
+
+    @property
+    def done(self) -> Future[WingbeatError | None]:
+        """Has the error that `stream` raises, once nothing more will be sent."""
+        return self._futures.setdefault("done", running_future())
+
+    @property
+    def is_done(self) -> bool:
+        return "done" in self._futures and self._futures["done"].done()
 
     @property
     def is_inherited(self) -> bool:

@@ -195,7 +195,7 @@ class _Answers:
             self._send(stream)
             if stream in self._streams:
                 self._streams.remove(stream)
-            if not stream.done.done():
+            if not stream.is_done:
                 stream.done.set_result(stream.closed_error)
         return stream.done
 
@@ -207,7 +207,7 @@ class _Answers:
 
     def _send(self, stream: Stream) -> None:
         with self._fake._lock:
-            while not stream.done.done() and (piece := stream.answer.take_piece(0)):
+            while not stream.is_done and (piece := stream.answer.take_piece(0)):
                 self._fake._record(stream.topic, "piece", piece)
 
 
