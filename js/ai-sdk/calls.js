@@ -1,4 +1,4 @@
-// What a page requests from its backend and from the topic.
+// The page's requests to its backend and to the topic.
 
 import { DefaultChatTransport } from "ai";
 

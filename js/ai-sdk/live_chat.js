@@ -18,7 +18,7 @@ import { close, isQuestion, keptParts, latestOf, supersede } from "./turns.js";
  * @typedef {{ message: Message, isStopWanted: boolean, post: AbortController }} Ask
  */
 /**
- * What the page is doing.
+ * The states of the page.
  *
  * | state | meaning | a load of the chat |
  * |---|---|---|

@@ -20,7 +20,7 @@ const STORING_MS = 10_000;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
 /**
- * What the function that writes an answer receives.
+ * The argument that `ask` passes to your `generate` function.
  * @template {UIMessage} Message
  * @typedef {object} Turn
  * @property {Message[]} messages The stored chat. It ends with the assistant's message that this answer writes.

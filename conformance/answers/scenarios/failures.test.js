@@ -1,4 +1,4 @@
-// What tabs show when Wingbeat is down, or a backend is killed. Most of these scenarios wait, so they run side by side.
+// Tests the tabs of a chat when Wingbeat is down or a backend is killed. Most scenarios wait, so they run concurrently.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,4 +1,4 @@
-// What users do in one or several tabs, while Wingbeat and the backends keep running.
+// Tests the actions of users in one or several tabs, while Wingbeat and the backends keep running.
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";

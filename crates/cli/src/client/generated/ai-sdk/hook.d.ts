@@ -41,7 +41,7 @@ export type OwnHelpers<Message extends UIMessage> = {
      */
     isAnswering: boolean;
     /**
-     * How the latest answer ended, or `null` while there is none or it's running.
+     * How the latest answer ended. It's `null` before the first answer, and during one.
      */
     ending: Ending | null;
     /**
@@ -88,7 +88,7 @@ export type LiveChatHelpers<Message extends UIMessage> = Omit<UseChatHelpers<Mes
  * @typedef {object} OwnHelpers
  * @property {() => Promise<void>} stop Stops the model, for all tabs. Don't call it when the user only leaves the page.
  * @property {boolean} isAnswering Whether an answer is running, no matter which tab has asked.
- * @property {Ending | null} ending How the latest answer ended, or `null` while there is none or it's running.
+ * @property {Ending | null} ending How the latest answer ended. It's `null` before the first answer, and during one.
  * @property {Message | undefined} unsent This tab's question, if it wasn't stored because the chat had changed. The
  *   next question clears it.
  * @property {boolean} isLoading Whether the first load of the chat is still pending.

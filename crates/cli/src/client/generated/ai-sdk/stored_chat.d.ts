@@ -78,7 +78,7 @@ export type StoredChat<Message extends UIMessage> = {
     stop: (body: unknown) => Promise<Response>;
 };
 /**
- * What the function that writes an answer receives.
+ * The argument that `ask` passes to your `generate` function.
  * @template {UIMessage} Message
  * @typedef {object} Turn
  * @property {Message[]} messages The stored chat. It ends with the assistant's message that this answer writes.
