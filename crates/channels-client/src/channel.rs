@@ -76,7 +76,7 @@ impl Channel {
     /// socket's [`disconnect`](crate::Socket::disconnect).
     #[must_use]
     pub fn state(&self) -> ChannelState {
-        self.0.socket.inbox.with_states(|states| states.channel(self.0.id, &self.0.topic))
+        self.0.socket.inbox.with_states(|states| states.channel(self.0.id))
     }
 
     /// Sets where the channel starts in the topic's history, and makes [`events`](Self::events) report each gap as an
@@ -136,6 +136,8 @@ impl Channel {
     /// # Errors
     /// Returns [`PushError::Refused`], [`PushError::Timeout`] or [`PushError::NotSent`] if this attempt fails. The
     /// channel keeps trying until you leave it, and [`on_join`](Self::on_join) reports the result of each attempt.
+    ///
+    /// Returns [`PushError::AlreadyJoined`] and closes this channel if another channel of the socket uses the topic.
     pub fn join(&self) -> Push {
         self.join_with(None)
     }

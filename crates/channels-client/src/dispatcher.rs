@@ -95,7 +95,10 @@ impl ChannelEntry {
             && !matches!(error, PushError::NotSent(_))
             && !self.listeners.has(|listener| matches!(listener, ChannelListener::Join(..)))
         {
-            if RefusalKind::of(error) == RefusalKind::TooManyChannels {
+            if matches!(error, PushError::AlreadyJoined(_)) {
+                // This channel makes no second attempt, and the caller may not await the join.
+                self.warn(&shown(error), "cannot join the channel");
+            } else if RefusalKind::of(error) == RefusalKind::TooManyChannels {
                 self.warn(&shown(error), "cannot join the channel until another one is left");
             } else if self.failed_joins == 2 {
                 self.warn(&shown(error), "cannot join the channel; retrying");

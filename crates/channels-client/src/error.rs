@@ -58,6 +58,10 @@ pub enum PushError {
     /// The channel was never joined. Call [`Channel::join`](crate::Channel::join) first.
     #[error("the channel was not joined: call join before push")]
     NotJoined,
+    /// Another channel of the socket uses this topic, and a socket can join a topic only once. That channel is
+    /// unaffected, and the one that you tried to join is closed.
+    #[error("this socket already has a channel for the topic {0:?}: clone that channel, or leave it first")]
+    AlreadyJoined(Box<str>),
     /// There is no connection. A join fails with this only if the socket does not reconnect, for example after
     /// [`Socket::disconnect`](crate::Socket::disconnect); otherwise it waits.
     #[error("the socket is disconnected")]

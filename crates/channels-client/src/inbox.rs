@@ -89,7 +89,7 @@ impl DriverCommand {
 
     fn show_in(&self, states: &mut VisibleStates) {
         match self {
-            Self::Add { channel, topic, .. } => states.add(*channel, topic.clone()),
+            Self::Add { channel, .. } => states.add(*channel),
             Self::Join { channel, .. } => states.join(*channel),
             Self::Leave { channel, .. } => states.leave(*channel),
             Self::Connect => states.connect(),

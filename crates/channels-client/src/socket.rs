@@ -79,8 +79,8 @@ impl Socket {
     /// Creates a channel for `topic`. Call [`join`](Channel::join) to join it; the server's `join` callback receives
     /// `payload`.
     ///
-    /// A socket has one channel per topic, so joining a second one closes the first and logs a warning. To use a topic
-    /// in several places, clone its channel.
+    /// A socket has one channel per topic, so joining a second one fails with [`PushError::AlreadyJoined`]. To use a
+    /// topic in several places, clone its channel. To join with a different payload, leave the first channel.
     #[must_use]
     pub fn channel(&self, topic: &str, payload: impl IntoPayload) -> Channel {
         let payload = match payload.into_payload() {

@@ -4,9 +4,7 @@
 //! Only the certain effect of a call is added. For example, a channel that is `Leaving` here may turn out to need no
 //! reply from the server, and the task then publishes `Closed`.
 
-use std::collections::{BTreeMap, VecDeque};
-
-use wingbeat_phoenix::Topic;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::session::ChannelId;
 use crate::state::{ChannelState, SocketState};
@@ -16,14 +14,14 @@ pub(crate) struct VisibleStates {
     /// The channels that are not closed.
     channels: BTreeMap<ChannelId, ChannelState>,
     /// The channels that the application has neither joined nor left.
-    unused: BTreeMap<ChannelId, Topic>,
+    unused: BTreeSet<ChannelId>,
     /// The calls that the task has not carried out yet, oldest first.
     calls: VecDeque<StateCall>,
 }
 
 /// A call that can change a state.
 enum StateCall {
-    FirstJoin(ChannelId, Topic),
+    FirstJoin(ChannelId),
     /// A further join, or one after a leave. It changes nothing.
     LaterJoin,
     Leave(ChannelId),
@@ -34,16 +32,16 @@ enum StateCall {
 /// The calls of the application.
 impl VisibleStates {
     pub(crate) const fn new(socket: SocketState) -> Self {
-        Self { socket, channels: BTreeMap::new(), unused: BTreeMap::new(), calls: VecDeque::new() }
+        Self { socket, channels: BTreeMap::new(), unused: BTreeSet::new(), calls: VecDeque::new() }
     }
 
-    pub(crate) fn add(&mut self, channel: ChannelId, topic: Topic) {
-        self.unused.insert(channel, topic);
+    pub(crate) fn add(&mut self, channel: ChannelId) {
+        self.unused.insert(channel);
     }
 
     pub(crate) fn join(&mut self, channel: ChannelId) {
-        let topic = self.unused.remove(&channel);
-        self.calls.push_back(topic.map_or(StateCall::LaterJoin, |topic| StateCall::FirstJoin(channel, topic)));
+        let is_first = self.unused.remove(&channel);
+        self.calls.push_back(if is_first { StateCall::FirstJoin(channel) } else { StateCall::LaterJoin });
     }
 
     pub(crate) fn leave(&mut self, channel: ChannelId) {
@@ -63,14 +61,12 @@ impl VisibleStates {
         self.calls.iter().fold(self.socket, |socket, call| call.next_socket_state(socket))
     }
 
-    pub(crate) fn channel(&self, channel: ChannelId, topic: &Topic) -> ChannelState {
+    pub(crate) fn channel(&self, channel: ChannelId) -> ChannelState {
         let mut socket = self.socket;
         let mut state = self.channels.get(&channel).copied().unwrap_or(ChannelState::Closed);
         for call in &self.calls {
             state = match call {
-                StateCall::FirstJoin(joined, _) if *joined == channel => ChannelState::Joining,
-                // A socket has only one channel per topic, so the older one leaves.
-                StateCall::FirstJoin(_, joined) if joined == topic => after_leave(state),
+                StateCall::FirstJoin(joined) if *joined == channel => ChannelState::Joining,
                 StateCall::Leave(left) if *left == channel => after_leave(state),
                 // A new connection replaces the one that is closing.
                 StateCall::Connect if socket == SocketState::Disconnected && state == ChannelState::Joined => {

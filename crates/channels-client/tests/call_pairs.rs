@@ -135,6 +135,33 @@ fn a_disconnect_that_waits_for_a_push_counts_for_later_calls() {
 }
 
 #[test]
+fn a_second_join_of_a_topic_fails_until_the_first_channel_is_dropped() {
+    on_both_runtimes(async || {
+        let (_server, mut client, socket) = Server::with_client().await;
+        let first = joined(&socket, &mut client).await;
+        let second = socket.channel("room:1", json!({}));
+        let (sender, results) = std::sync::mpsc::channel();
+        second.on_join(move |result| sender.send(result.is_err()).unwrap());
+        let error = second.join().await.unwrap_err();
+        assert!(matches!(error, PushError::AlreadyJoined(_)), "{error}");
+        assert!(error.to_string().contains("clone that channel"), "{error}");
+        assert_eq!(results.try_recv(), Ok(true));
+        assert_eq!((first.state(), second.state()), (Joined, Closed));
+
+        drop(second);
+        let calls = calls_of(&first, "note");
+        deliver(&socket, &mut client, &["note"]).await;
+        assert_eq!(calls.len(), 1);
+
+        drop(first);
+        let third = socket.channel("room:1", json!({}));
+        third.join();
+        assert_eq!(client.recv().await[3], "phx_leave");
+        assert_eq!(client.recv().await[3], "phx_join");
+    });
+}
+
+#[test]
 fn the_state_of_a_channel_follows_joins_and_leaves() {
     on_both_runtimes(async || {
         let (_server, mut client, socket) = Server::with_client().await;
@@ -144,6 +171,7 @@ fn the_state_of_a_channel_follows_joins_and_leaves() {
 
         let newer = socket.channel("room:1", json!({}));
         assert_eq!((older.state(), newer.state()), (Joined, Closed));
+        older.leave();
         newer.join();
         assert_eq!((older.state(), newer.state()), (Leaving, Joining));
         older.join();

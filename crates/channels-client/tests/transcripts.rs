@@ -171,6 +171,9 @@ impl Replay {
         let known = self.channels.get(topic).map(|(channel, ..)| channel.state());
         // A channel that has crashed or was refused joins again by itself.
         if known != Some(ChannelState::Errored) {
+            if let Some((older, ..)) = self.channels.get(topic) {
+                older.leave();
+            }
             let channel = self.socket.channel(topic, payload);
             let (presence, events) = (Presence::new(&channel), channel.events());
             self.pushes.insert(message_ref.to_owned(), channel.join());

@@ -34,12 +34,6 @@ impl SocketDriver {
             }
             DriverCommand::RequestHistory { channel, options } => session.set_history(channel, options),
             DriverCommand::Join { channel, timeout, answer } => {
-                if let Some(topic) = session.contested_topic(channel) {
-                    tracing::warn!(
-                        topic = topic.as_str(),
-                        "a second channel for this topic closes the first; clone the first channel, or leave it"
-                    );
-                }
                 session.join(channel, answer, timeout.unwrap_or(self.options.timeout), now);
             }
             DriverCommand::Push { channel, message, answer } => session.push(channel, message, answer, now),

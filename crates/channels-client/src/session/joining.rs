@@ -46,17 +46,11 @@ impl<A> ProtocolSession<A> {
         self.channels.insert(channel, record);
     }
 
-    /// Returns the topic of `channel` if its first join would close another channel that the application still uses.
-    pub(crate) fn contested_topic(&self, channel: ChannelId) -> Option<&Topic> {
-        let record = self.channels.get(&channel)?;
-        let holder = self.channels.get(self.topics.get(&record.topic)?)?;
-        let is_in_use = !matches!(holder.state, ChannelState::Leaving | ChannelState::Closed);
-        (is_in_use && !record.has_begun).then_some(&record.topic)
-    }
-
     /// Joins a channel. From now on it rejoins automatically, also after a refusal, until [`leave`](Self::leave). A
     /// further call gets the response to the current join, or waits for the next one. Each call waits for at most
     /// its `timeout`, also while there is no connection.
+    ///
+    /// The server allows only one channel per topic and socket. If another channel uses the topic, this one closes.
     pub(crate) fn join(&mut self, channel: ChannelId, answer: A, timeout: Duration, now: Instant) {
         let Some(record) = self.channels.get_mut(&channel) else {
             return self.actions.push_back(SessionAction::Answer(answer, Err(PushError::Closed)));
@@ -71,6 +65,12 @@ impl<A> ProtocolSession<A> {
             return self.actions.push_back(SessionAction::Answer(answer, result));
         }
         if !record.has_begun {
+            if self.topics.contains_key(&record.topic) {
+                let error = PushError::AlreadyJoined(record.topic.as_str().into());
+                self.actions.push_back(SessionAction::Joined(channel, Err(error.clone())));
+                self.close(channel, now);
+                return self.actions.push_back(SessionAction::Answer(answer, Err(error)));
+            }
             record.has_begun = true;
             record.timeout = timeout;
             self.begin_join(channel, now);
@@ -314,13 +314,8 @@ impl<A> ProtocolSession<A> {
         self.timers.cancel(&mut record.overdue);
         self.timers.cancel(&mut record.rejoin.timer);
         record.overdue = self.timers.set_timeout(now, timeout, Deadline::JoinOverdue(channel));
-        // If another channel of this socket has the same topic, make that older channel leave. The server allows only
-        // one channel per topic and socket.
-        if let Some(older) = self.topics.insert(topic, channel)
-            && older != channel
-        {
-            self.leave(older, None, timeout, now);
-        }
+        let holder = self.topics.insert(topic, channel);
+        debug_assert!(holder.is_none_or(|holder| holder == channel), "a topic has only one channel");
         self.set_state(channel, ChannelState::Joining);
         self.request_payload(channel);
     }

@@ -350,9 +350,10 @@ fn cl_j10_messages_of_an_earlier_join_are_dropped() {
 }
 
 #[test]
-fn cl_j11_a_second_channel_of_a_topic_makes_the_first_leave() {
+fn cl_j11_a_topic_can_be_joined_again_right_after_a_leave() {
     let mut client = TestClient::open();
     client.joined(1, "room:1");
+    client.session.leave(1, None, 10 * SECOND, client.now);
     client.join(2, "room:1");
     client.expect(&["> 1 2 room:1 phx_leave {}", "> 3 3 room:1 phx_join {}"]);
     assert_eq!(client.receive(r#"[null,null,"room:1","new",{}]"#), Some(2));
@@ -367,6 +368,7 @@ fn cl_j11_a_second_channel_of_a_topic_makes_the_first_leave() {
 fn cl_j11_in_version_1_a_late_close_of_the_first_does_not_end_the_second() {
     let mut client = TestClient::open();
     client.joined(1, "room:1");
+    client.session.leave(1, None, 10 * SECOND, client.now);
     client.join(2, "room:1");
     client.receive(r#"[null,"3","room:1","phx_reply",{"response":{},"status":"ok"}]"#);
     client.receive(r#"[null,"1","room:1","phx_close",{}]"#);
@@ -504,14 +506,37 @@ fn a_websocket_that_has_worked_is_used_again_after_an_outage() {
 }
 
 #[test]
-fn a_topic_is_contested_only_while_another_channel_uses_it() {
+fn a_second_join_of_a_topic_fails_in_each_state_of_the_first_and_sends_nothing() {
+    let states: [fn(&mut TestClient); 3] = [
+        |client| client.join(1, "room:1"),
+        |client| client.joined(1, "room:1"),
+        |client| {
+            client.joined(1, "room:1");
+            client.receive(r#"["1","1","room:1","phx_error",{}]"#);
+        },
+    ];
+    for reach_state in states {
+        let mut client = TestClient::open();
+        reach_state(&mut client);
+        let state = client.session.channels[&1].state;
+        client.actions.clear();
+        client.join(2, "room:1");
+        let error = PushError::AlreadyJoined("room:1".into());
+        assert!(client.actions.contains(&format!("join: {error}")), "{:?}", client.actions);
+        assert!(!client.actions.iter().any(|action| action.starts_with('>')), "{:?}", client.actions);
+        assert_eq!(client.session.channels[&1].state, state);
+        assert_eq!(client.session.topics.get("room:1"), Some(&1));
+    }
+}
+
+#[test]
+fn a_topic_can_be_joined_again_after_the_server_has_closed_its_channel() {
     let mut client = TestClient::open();
     client.joined(1, "room:1");
-    client.session.add(2, "room:1".into());
-    assert_eq!(client.session.contested_topic(1), None);
-    assert_eq!(client.session.contested_topic(2), Some(&"room:1".into()));
-    client.session.leave(1, None, SECOND, client.now);
-    assert_eq!(client.session.contested_topic(2), None);
+    client.receive(r#"["1","1","room:1","phx_close",{}]"#);
+    client.actions.clear();
+    client.join(2, "room:1");
+    client.expect(&["> 2 2 room:1 phx_join {}"]);
 }
 
 #[test]

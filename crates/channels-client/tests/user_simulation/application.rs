@@ -144,11 +144,11 @@ impl Application {
     }
 
     fn join_twice(&mut self, topic: usize) {
-        let older = self.channels[topic].take();
-        self.join(topic, Duration::ZERO);
-        if let Some(older) = older {
-            self.expect_state(&older.channel, "another join of its topic", &[Leaving, Closed]);
+        if self.channels[topic].is_none() {
+            self.join(topic, Duration::ZERO);
         }
+        let second = self.socket.channel(&format!("room:{topic}"), json!({}));
+        self.await_in_time("join", second.join());
     }
 
     fn listen(&self, channel: Channel) -> Member {
