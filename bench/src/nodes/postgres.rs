@@ -200,7 +200,7 @@ async fn node_to_node(server: &Server) -> Result<f64, Failure> {
     let mut subscription = receiver.handle.subscribe("room:1");
     median_delay(async || {
         sender.handle.broadcast("room:1", "said", json!({}))?;
-        Ok(subscription.recv().await.map(drop)?)
+        Ok(subscription.recv().await.ok_or("the node has shut down")?.map(drop)?)
     })
     .await
 }

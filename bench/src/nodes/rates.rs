@@ -139,7 +139,7 @@ pub(super) async fn nodes(
     let mut subscription = other.handle.subscribe(topic);
     let receiver = run.clone();
     let receiving = tokio::spawn(async move {
-        while let Ok(broadcast) = subscription.recv().await {
+        while let Some(Ok(broadcast)) = subscription.recv().await {
             receiver.receive(&broadcast.payload().parse().unwrap_or_default());
         }
     });

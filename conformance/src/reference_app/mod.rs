@@ -7,6 +7,7 @@
 mod admin;
 mod board;
 mod board_file;
+mod clause;
 mod echo;
 mod log;
 mod presence;
@@ -69,7 +70,8 @@ pub fn start_at(
     let short = LongPollOptions::new().with_window(Duration::from_millis(500)).with_max_age(Duration::from_secs(2));
     let listed = vec!["http://good.example".parse().expect("it is an origin")];
     let endpoint = Endpoint::new(config)
-        .socket_with::<UserSocket>("/socket", any())
+        // Like the recorded app, this socket selects no subprotocol for a client that offers a token.
+        .socket_with::<UserSocket>("/socket", any().with_auth_token(false))
         .socket_with::<PlainSocket>("/origin_socket", origin(CheckOrigin::List(listed)))
         .socket_with::<PlainSocket>("/origin_true_socket", origin(CheckOrigin::Host("127.0.0.1".into())))
         .socket_with::<PlainSocket>(
@@ -81,8 +83,8 @@ pub fn start_at(
             any().with_timeout(Some(Duration::from_millis(1500))).with_longpoll(short),
         )
         .socket_with::<AuthSocket>("/auth_socket", polled())
-        .socket_with::<BearerSocket>("/bearer_socket", polled().with_auth_token(true))
-        .socket_with::<ExpiringSocket>("/expiring_socket", any().with_auth_token(true))
+        .socket_with::<BearerSocket>("/bearer_socket", polled())
+        .socket_with::<ExpiringSocket>("/expiring_socket", any())
         .socket_with::<RejectSocket>("/reject_socket", polled().with_error_handler(explain))
         // In `presence:lobby`, changes of presence are sent in batches, as by default. In other topics, each change is
         // sent separately, as in the recorded app.

@@ -6,6 +6,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use wingbeat_channels::{Channel, Context, Info, Joined, Outcome, Payload, Reason, Refusal, Reply, Topic};
 
+use super::clause::{Clause, no_clause};
 use super::sockets::AppSocket;
 
 /// One client in one topic with presence.
@@ -32,7 +33,7 @@ struct JoinPayload {
 
 impl<S: AppSocket> Channel for PresenceChannel<S> {
     type Socket = S;
-    type In = Said;
+    type In = Clause<Said>;
 
     async fn join(_: &Topic, payload: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
         let user =
@@ -51,7 +52,8 @@ impl<S: AppSocket> Channel for PresenceChannel<S> {
         Outcome::NoReply
     }
 
-    async fn handle_in(&mut self, event: Said, cx: &mut Context<Self>) -> Outcome {
+    async fn handle_in(&mut self, Clause(event): Clause<Said>, cx: &mut Context<Self>) -> Outcome {
+        let Some(event) = event else { return no_clause() };
         match event {
             Said::Status { status } => match cx.update(&self.user, json!({ "status": status })) {
                 Ok(_) => Reply::status("ok").into(),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde_json::json;
 use wingbeat_channels::{Channel, Context, Info, Joined, Outcome, Payload, RawEvent, Reason, Refusal, Reply, Topic};
 
+use super::clause::{Clause, no_clause};
 use super::sockets::AppSocket;
 
 /// The channel of one client in a topic `room:*`.
@@ -17,7 +18,7 @@ struct Welcome;
 
 impl<S: AppSocket> Channel for Room<S> {
     type Socket = S;
-    type In = RawEvent;
+    type In = Clause<RawEvent>;
 
     async fn join(topic: &Topic, payload: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
         let room = Self(PhantomData);
@@ -36,12 +37,15 @@ impl<S: AppSocket> Channel for Room<S> {
         Ok(room.into())
     }
 
-    async fn handle_in(&mut self, RawEvent { event, payload }: RawEvent, cx: &mut Context<Self>) -> Outcome {
+    async fn handle_in(&mut self, Clause(event): Clause<RawEvent>, cx: &mut Context<Self>) -> Outcome {
+        let Some(RawEvent { event, payload }) = event else { return no_clause() };
         if payload.is_binary() {
             return handle_binary(&event, payload, cx);
         }
         match event.as_str() {
             "echo" => return Outcome::ok(payload),
+            // Phoenix pushes and broadcasts only maps.
+            "shout" | "shout_ok" | "from" | "push_me" if payload.require_object().is_err() => return no_clause(),
             "shout" => cx.broadcast("shout", payload),
             "shout_ok" => {
                 cx.broadcast("shout", payload);
@@ -67,7 +71,7 @@ impl<S: AppSocket> Channel for Room<S> {
                     cx.endpoint().disconnect(id).expect("the workers live");
                 }
             }
-            _ => return no_clause(&event),
+            _ => return no_clause(),
         }
         Outcome::NoReply
     }
@@ -91,14 +95,9 @@ fn handle_binary<S: AppSocket>(event: &str, payload: Payload, cx: &mut Context<R
         }
         "bin_push" => cx.push("bin_push", payload),
         "bin_shout" => cx.broadcast("bin_shout", payload),
-        _ => return no_clause(event),
+        _ => return no_clause(),
     }
     Outcome::NoReply
-}
-
-/// Crashes the channel, as an unknown event does in Phoenix, where no function clause matches.
-fn no_clause(event: &str) -> Outcome {
-    Outcome::stop(Reason::Other(format!("no clause for {event}").into()))
 }
 
 fn who_am_i<S: AppSocket>(cx: &Context<Room<S>>) -> serde_json::Value {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! version  kind    origin          topic           event           payload
-//! 1        0 JSON  u8 length,      u16 length,     u16 length,     the rest: a JSON object,
+//! 1        0 JSON  u8 length,      u16 length,     u16 length,     the rest: a JSON value,
 //!          1 bytes UTF-8           UTF-8           UTF-8           or bytes
 //! ```
 //!
@@ -21,7 +21,7 @@ const VERSION: u8 = 1;
 const JSON: u8 = 0;
 const BINARY: u8 = 1;
 
-/// A broadcast sent between nodes. Its payload is guaranteed to be a JSON object or bytes.
+/// A broadcast sent between nodes. Its payload is guaranteed to be valid JSON or bytes.
 #[derive(Clone, Debug)]
 pub struct Envelope {
     origin: Box<str>,
@@ -70,8 +70,8 @@ pub enum EnvelopeError {
     /// The origin, topic or event is not UTF-8.
     #[error("the {0} of the envelope is not UTF-8")]
     InvalidUtf8(&'static str),
-    /// The payload is marked as a JSON object, but is not one.
-    #[error("the payload of the envelope is no JSON object")]
+    /// The payload is marked as JSON, but is malformed.
+    #[error("the payload of the envelope is malformed")]
     Payload,
 }
 
@@ -131,7 +131,7 @@ impl Envelope {
         let (topic, rest) = name("topic", rest)?;
         let (event, rest) = name("event", rest)?;
         let payload = match kind {
-            JSON => Payload::Json(object(rest)?),
+            JSON => Payload::Json(checked_json(rest)?),
             BINARY => Payload::Binary(Bytes::copy_from_slice(rest)),
             kind => return Err(EnvelopeError::Kind(kind)),
         };
@@ -155,7 +155,7 @@ impl Envelope {
         &self.event
     }
 
-    /// Returns the payload: a JSON object, or bytes.
+    /// Returns the payload.
     pub fn payload(&self) -> &Payload {
         &self.payload
     }
@@ -173,13 +173,12 @@ fn text<'a>(what: &'static str, len: usize, input: &'a [u8]) -> Result<(&'a str,
     Ok((text, rest))
 }
 
-/// Checks that the payload is a JSON object, even though another node wrote it, because clients could not read any
-/// other JSON.
-pub(crate) fn object(input: &[u8]) -> Result<Box<RawValue>, EnvelopeError> {
+/// Checks that the payload is JSON, even though another node wrote it, because it becomes part of the clients' frames.
+pub(crate) fn checked_json(input: &[u8]) -> Result<Box<RawValue>, EnvelopeError> {
     let text = str::from_utf8(input).map_err(|_| EnvelopeError::Payload)?;
     // The scan refuses JSON beyond the limits for clients, but an application in Rust may broadcast it.
     let json = scan_json(text).or_else(|| serde_json::from_str(text).ok()).ok_or(EnvelopeError::Payload)?;
-    if json.get().starts_with('{') { Ok(json.to_owned()) } else { Err(EnvelopeError::Payload) }
+    Ok(json.to_owned())
 }
 
 #[cfg(test)]
@@ -214,7 +213,7 @@ mod tests {
     #[test]
     fn a_payload_may_exceed_the_limits_for_pushes() {
         for text in [r#"{"n":1e400}"#.to_owned(), format!(r#"{{"a":{}{}}}"#, "[".repeat(200), "]".repeat(200))] {
-            assert_eq!(object(text.as_bytes()).unwrap().get(), text);
+            assert_eq!(checked_json(text.as_bytes()).unwrap().get(), text);
         }
     }
 
@@ -245,8 +244,8 @@ mod tests {
             (b"\x01\x07\x00\x00\x00\x00\x00", "expected payload kind 0 or 1, got 7"),
             (b"\x01\x01\x01\xff\x00\x00\x00\x00", "the origin of the envelope is not UTF-8"),
             (b"\x01\x01\x00\x00\x05ab", "the envelope is cut short in its topic"),
-            (b"\x01\x00\x00\x00\x00\x00\x00[1]", "the payload of the envelope is no JSON object"),
-            (b"\x01\x00\x00\x00\x00\x00\x00{}{}", "the payload of the envelope is no JSON object"),
+            (b"\x01\x00\x00\x00\x00\x00\x00[1", "the payload of the envelope is malformed"),
+            (b"\x01\x00\x00\x00\x00\x00\x00{}{}", "the payload of the envelope is malformed"),
         ] {
             assert_eq!(Envelope::decode(bytes, MAX).unwrap_err().to_string(), expected);
         }

@@ -8,8 +8,10 @@ use std::sync::{Arc, Weak};
 use std::time::SystemTime;
 
 use wingbeat_base::{ExpiryTime, wall_time, warn_throttled};
+pub use wingbeat_phoenix::{FromEvent, Name, PayloadRef};
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 use wingbeat_transport::SendError;
+
 pub use wingbeat_transport::hooks::{QueueAccount, QueueCharge, ServerMemory};
 use wingbeat_transport::observer::Redaction;
 
@@ -310,7 +312,7 @@ impl RemovalCheck {
 /// Checks the event and the payload of a broadcast, as a channel does.
 ///
 /// # Errors
-/// The event is reserved, or the payload is neither an object nor bytes.
+/// The event is reserved, or the payload cannot be serialized.
 pub fn check(event: &str, payload: impl IntoPayload) -> Result<Payload, BroadcastError> {
     if event == events::DISCONNECT {
         return Err(BroadcastError::Reserved(events::DISCONNECT));
@@ -351,7 +353,7 @@ impl Inbound {
     /// Delivers a broadcast of a Phoenix node on this node. Logs it if the inbox of a worker is full.
     ///
     /// # Errors
-    /// The event is reserved, or the payload is neither an object nor bytes.
+    /// The event is reserved, or the payload cannot be serialized.
     pub fn deliver_from_phoenix(&self, topic: &str, event: &str, payload: Payload) -> Result<(), BroadcastError> {
         self.deliver_unwrapped(topic, event, sendable(event, payload)?);
         Ok(())

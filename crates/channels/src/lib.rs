@@ -47,7 +47,6 @@ mod multiplexer;
 pub mod online;
 mod over_http;
 mod params;
-mod payload;
 pub mod presence;
 #[cfg(feature = "axum")]
 mod probes;

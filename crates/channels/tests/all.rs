@@ -44,6 +44,7 @@ mod online;
 mod ordering;
 mod our_clients;
 mod panics;
+mod payloads;
 mod presence;
 mod presence_cluster;
 mod presence_load;

@@ -43,16 +43,11 @@ fn ch_a4_a5_late_replies_from_another_task() {
 }
 
 #[test]
-fn ch_a6_m13_a_panic_ends_only_its_channel() {
+fn ch_a6_a_panic_ends_only_its_channel() {
     let server = serve();
     let mut client = server.connect();
     let error = r#"["1","1","room:a","phx_error",{"reason":"channel_crash"}]"#;
-    for push in [
-        r#"["1","2","room:a","inform_ref",{}]"#,
-        r#"["1","2","room:a","push","a string"]"#,
-        r#"["1","2","room:a","shout",[1]]"#,
-        r#"["1","2","room:a","no_clause",{}]"#,
-    ] {
+    for push in [r#"["1","2","room:a","inform_ref",{}]"#, r#"["1","2","room:a","no_clause",{}]"#] {
         client.join("1", "room:a");
         client.check(push, &[error]);
     }

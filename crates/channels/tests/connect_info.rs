@@ -170,6 +170,13 @@ fn ch_c17_c18_c19_an_auth_token_in_a_subprotocol() {
     assert!(told_two["auth_token"].is_null() && !told_two["sec"].to_string().contains("bearer"), "{told_two}");
 
     let (_running, address) = serve(MountOptions::new());
+    let (by_default, head) = told(address, TARGET, "sec-websocket-protocol: phoenix, base64url.bearer.phx.dG9r\r\n");
+    assert_eq!(by_default["auth_token"], "tok");
+    assert!(head.contains("sec-websocket-protocol: phoenix\r\n"), "{head}");
+    let (_, head) = told(address, TARGET, "sec-websocket-protocol: mqtt\r\n");
+    assert!(!head.contains("sec-websocket-protocol"), "{head}");
+
+    let (_running, address) = serve(MountOptions::new().with_auth_token(false));
     let (told_off, head) = told(address, TARGET, "sec-websocket-protocol: phoenix, base64url.bearer.phx.dG9r\r\n");
     assert_eq!((&told_off["auth_token"], head.contains("sec-websocket-protocol")), (&json!(null), false));
     assert!(!told_off["sec"].to_string().contains("bearer"), "a secret all the same: {told_off}");
@@ -182,13 +189,13 @@ fn ch_l18_long_poll_clients_send_the_auth_token_in_a_header() {
         let target = "/told/longpoll?vsn=2.0.0&expect_token=tok%3E%3F%7E";
         ask(address, &format!("GET {target} HTTP/1.1\r\nhost: h\r\n{more}\r\n"))
     };
-    let (_running, address) = serve(polled().with_auth_token(true));
+    let (_running, address) = serve(polled());
     for (more, status) in [("x-phoenix-authtoken: tok>?~\r\n", 410), ("x-phoenix-authtoken: x\r\n", 403), ("", 403)] {
         let answer = poll(address, more);
         assert!(answer.contains(&format!("\"status\":{status}")), "{more} {answer}");
     }
-    let (_running, address) = serve(polled());
-    assert!(poll(address, "x-phoenix-authtoken: tok>?~\r\n").contains("\"status\":403"), "off by default");
+    let (_running, address) = serve(polled().with_auth_token(false));
+    assert!(poll(address, "x-phoenix-authtoken: tok>?~\r\n").contains("\"status\":403"));
 }
 
 #[test]

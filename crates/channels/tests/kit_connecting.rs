@@ -48,7 +48,7 @@ impl Channel for Sleepy {
 }
 
 fn start(options: MountOptions) -> TestEndpoint {
-    TestEndpoint::start(Endpoint::new(Config::new()).socket_with::<User>("/socket", options.with_auth_token(true)))
+    TestEndpoint::start(Endpoint::new(Config::new()).socket_with::<User>("/socket", options))
 }
 
 #[tokio::test(start_paused = true)]

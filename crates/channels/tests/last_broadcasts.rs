@@ -153,7 +153,7 @@ async fn other_nodes_learn_that_the_presences_are_gone() {
             while other.handle().presence_count(TOPIC).keys == 0 {
                 handle.flush().await;
             }
-            diffs.recv().await.expect("the join");
+            diffs.recv().await.unwrap().expect("the join");
         });
         match &kit {
             Some(kit) => timeout(PATIENCE, kit.run(appears)).await,
@@ -167,7 +167,7 @@ async fn other_nodes_learn_that_the_presences_are_gone() {
             running.drain(Drain::default()).await;
         }
         // The draining node announces its end. Otherwise the other node would keep its presences for the down period.
-        timeout(PATIENCE, other.run(diffs.recv())).await.expect("in time").expect("the leave");
+        timeout(PATIENCE, other.run(diffs.recv())).await.expect("in time").unwrap().expect("the leave");
         assert_eq!(other.handle().presence_count(TOPIC).keys, 0);
     }
 }

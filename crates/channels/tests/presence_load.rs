@@ -150,7 +150,7 @@ async fn changes_are_not_fetched_if_their_last_listener_has_left_within_the_wind
     let endpoint = TestEndpoint::start(names.endpoint());
     let mut task = endpoint.handle().subscribe("chat:0");
     let _ann = track_in_each(&endpoint, 1, "ann");
-    endpoint.run(task.recv()).await.expect("a diff");
+    endpoint.run(task.recv()).await.unwrap().expect("a diff");
     let _bob = track_in_each(&endpoint, 1, "bob");
     drop(task);
     endpoint.run(sleep(SECOND)).await;

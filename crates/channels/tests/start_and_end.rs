@@ -105,7 +105,7 @@ async fn a_broadcast_before_the_adapter_is_added_reaches_the_shared_log() {
     let endpoint = endpoint.with_adapter(hub.node("one"));
     let _handle = endpoint.handle();
     let mut running = endpoint.start(not_found()).expect("a loopback port");
-    timeout(PATIENCE, heard.recv()).await.expect("in time").expect("no lag");
+    timeout(PATIENCE, heard.recv()).await.expect("in time").expect("not ended").expect("no lag");
     assert_eq!(kept_numbers(&other_handle), [7]);
     running.drain(Drain::default()).await;
     other.drain(Drain::default()).await;

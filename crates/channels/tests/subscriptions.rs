@@ -1,13 +1,19 @@
 //! Tests subscriptions of tasks, and broadcasts from outside of channels. Each row of `conformance/rows/channels.tsv`
 //! needs a test with its id in the name, such as `ch_p1`.
 
-use std::future::poll_fn;
-use std::task::Poll;
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::{FutureExt as _, StreamExt as _};
 use serde_json::json;
-use wingbeat_channels::{Broadcast, BroadcastError, Config, Endpoint, EndpointHandle, Lagged, Payload, Subscription};
+use tokio::time::timeout;
+use wingbeat_channels::testing::TestEndpoint;
+use wingbeat_channels::{
+    Broadcast, BroadcastError, Config, Endpoint, EndpointHandle, Lagged, Payload, Subscription, not_found,
+};
 use wingbeat_testkit::PATIENCE;
+use wingbeat_transport::Drain;
 
 use crate::support::serve;
 
@@ -44,7 +50,7 @@ async fn ch_p1_p3_after_unsubscribing_nothing_arrives_and_nothing_is_left() {
     say(&handle, "news:1", 1);
     say(&handle, "news:2", 2);
     say(&handle, "news:3", 3);
-    assert_eq!(said(&one.recv().await.unwrap()), ("news:1", "said", 1));
+    assert_eq!(said(&one.recv().await.unwrap().unwrap()), ("news:1", "said", 1));
     assert!(numbers(&mut one).is_empty());
     assert_eq!(numbers(&mut other), [2]);
     assert_eq!(topics(&handle).await, [("news:1".into(), 1), ("news:2".into(), 1)]);
@@ -74,17 +80,17 @@ async fn ch_p2_two_subscriptions_hear_everything_twice() {
 async fn ch_p1_a_broadcast_wakes_a_waiting_task() {
     let handle = endpoint();
     let mut subscription = handle.subscribe("news:1");
-    let waiting = tokio::spawn(async move { said(&subscription.recv().await.unwrap()).2 });
+    let waiting = tokio::spawn(async move { said(&subscription.recv().await.unwrap().unwrap()).2 });
     tokio::task::yield_now().await;
     assert!(!waiting.is_finished());
     say(&handle, "news:1", 7);
     assert_eq!(waiting.await.unwrap(), 7);
-    // With `poll_recv`, and with a binary payload.
+    // As a stream, and with a binary payload.
     let mut subscription = handle.subscribe("news:1");
     handle.broadcast("news:1", "bytes", Payload::Binary(Bytes::from_static(b"\x00\x01"))).unwrap();
-    let next = poll_fn(|cx| subscription.poll_recv(cx)).await.unwrap();
+    let next = subscription.next().await.unwrap().unwrap();
     assert_eq!(next.payload().as_binary().map(|bytes| &bytes[..]), Some(&b"\x00\x01"[..]));
-    assert!(poll_fn(|cx| Poll::Ready(subscription.poll_recv(cx).is_pending())).await);
+    assert!(subscription.next().now_or_never().is_none());
 }
 
 #[test]
@@ -136,10 +142,11 @@ fn ch_a30_channels_and_subscriptions_hear_the_same() {
 fn ch_a11_a_broadcast_that_cannot_be_sent_is_an_error_and_reaches_nobody() {
     let handle = endpoint();
     let mut subscription = handle.subscribe("news:1");
+    let no_json = BTreeMap::from([((0, 0), "a tuple is no key")]);
     for sent in [
-        handle.broadcast("news:1", "said", json!("no object")),
-        handle.local_broadcast("news:1", "said", json!([1])),
-        handle.direct_broadcast(handle.node_name(), "news:1", "said", json!(null)),
+        handle.broadcast("news:1", "said", &no_json),
+        handle.local_broadcast("news:1", "said", &no_json),
+        handle.direct_broadcast(handle.node_name(), "news:1", "said", &no_json),
     ] {
         assert!(matches!(sent, Err(BroadcastError::Payload(_))), "{sent:?}");
     }
@@ -164,4 +171,61 @@ fn ch_p9_a_node_has_a_name_without_an_adapter_too() {
     one.direct_broadcast(one.node_name(), "news:1", "said", json!({ "n": 1 })).unwrap();
     one.direct_broadcast(other.node_name(), "news:1", "said", json!({ "n": 2 })).unwrap();
     assert_eq!(numbers(&mut subscription), [1]);
+}
+
+/// Reads a subscription to its end. A lag appears as an error with its count.
+async fn until_end(subscription: &mut Subscription) -> Vec<Result<u64, Lagged>> {
+    let all = subscription.map(|next| next.map(|broadcast| said(&broadcast).2)).collect();
+    timeout(PATIENCE, all).await.expect("the subscription ends")
+}
+
+#[tokio::test]
+async fn a_drain_or_shutdown_ends_a_subscription_after_its_lag_and_its_queue() {
+    for (is_service, is_drain) in [(false, true), (false, false), (true, true), (true, false)] {
+        let endpoint = Endpoint::new(Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(2));
+        let handle = endpoint.handle();
+        let [mut idle, mut behind] = ["idle", "busy"].map(|topic| handle.subscribe(topic));
+        let mut running =
+            if is_service { endpoint.into_service().unwrap().1 } else { endpoint.start(not_found()).unwrap() };
+        (0..1026).for_each(|n| say(&handle, "busy", n));
+        if is_drain {
+            running.drain(Drain::default()).await;
+        } else {
+            running.shutdown(wingbeat_websocket::CloseCode::GOING_AWAY, PATIENCE).await;
+        }
+        assert_eq!(until_end(&mut idle).await, []);
+        let expected = Vec::from_iter([Err(Lagged(2))].into_iter().chain((2..1026).map(Ok)));
+        assert_eq!(until_end(&mut behind).await, expected);
+        assert!(behind.recv().await.is_none(), "it stays ended");
+        assert_eq!(until_end(&mut handle.subscribe("late")).await, []);
+    }
+}
+
+#[tokio::test]
+async fn a_drain_waits_for_a_task_to_finish_after_its_subscription_even_if_the_topic_stays_busy() {
+    let endpoint = Endpoint::new(Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1));
+    let handle = endpoint.handle();
+    let mut running = endpoint.start(not_found()).unwrap();
+    let (mut subscription, feeder, (finish, mut finished)) =
+        (handle.subscribe("busy"), handle.clone(), tokio::sync::oneshot::channel());
+    say(&handle, "busy", 0);
+    handle.spawn(async move {
+        while subscription.recv().await.is_some() {
+            say(&feeder, "busy", 0);
+            tokio::task::yield_now().await;
+        }
+        finish.send(()).unwrap();
+    });
+    let draining = running.drain(Drain::default().with_within(Duration::from_secs(3600)));
+    timeout(PATIENCE, draining).await.expect("the task ends");
+    assert_eq!(finished.try_recv(), Ok(()));
+}
+
+#[tokio::test]
+async fn a_subscription_ends_with_its_test_endpoint() {
+    let endpoint = TestEndpoint::start(Endpoint::new(Config::new()));
+    let mut subscription = endpoint.handle().subscribe("news:1");
+    say(endpoint.handle(), "news:1", 1);
+    drop(endpoint);
+    assert_eq!(until_end(&mut subscription).await, [Ok(1)]);
 }

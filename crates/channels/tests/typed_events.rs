@@ -120,10 +120,27 @@ async fn a_wrong_payload_gets_an_error_and_the_channel_goes_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_the_option_a_wrong_payload_ends_the_channel() {
-    let ada = join(&endpoint(false)).await;
-    ada.push("add", json!({ "card": { "text": 5 } }));
-    assert_push!(ada, "phx_error", {});
+async fn by_default_a_push_that_does_not_parse_gets_only_a_reason_and_the_next_push_is_handled() {
+    let socket = TestEndpoint::start(Endpoint::new(Config::new()).socket::<Anyone>("/socket"));
+    let ada = join(&socket).await;
+    for (event, payload, reason) in [
+        ("remove", Payload::empty(), "unknown event"),
+        ("reauth", Payload::empty(), "unknown event"),
+        ("add", Payload::json(&json!({ "card": { "text": null } })).unwrap(), "invalid payload"),
+        ("add", Payload::json(&json!([])).unwrap(), "invalid payload"),
+        ("typing", Payload::json(&json!({ "extra": 1 })).unwrap(), "invalid payload"),
+        ("add", Payload::Binary(vec![1, 2].into()), "invalid payload"),
+    ] {
+        let wrong = ada.push(event, payload);
+        let right = ada.push("typing", json!({}));
+        assert_eq!(
+            assert_reply!(ada, wrong, "error", {}).parse::<Value>().unwrap(),
+            json!({ "reason": reason }),
+            "{event}"
+        );
+        assert_reply!(ada, right, "ok", {});
+    }
+    refute_push!(ada, "phx_error");
 }
 
 #[tokio::test(start_paused = true)]

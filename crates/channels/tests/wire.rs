@@ -190,12 +190,30 @@ fn ch_m12_names_too_long_for_a_binary_frame_end_the_channel() {
 }
 
 #[test]
-fn ch_m13_the_payload_of_a_v2_push_is_an_object() {
+fn ch_m13_the_payload_of_a_push_or_broadcast_is_any_json() {
     let server = serve();
     let mut client = server.connect();
     client.join("1", "room:a");
-    client.send(r#"["1","2","room:a","push","text"]"#);
-    client.expect(&[r#"["1","1","room:a","phx_error",{"reason":"channel_crash"}]"#]);
+    for json in [r#""text""#, "[1,2]", "[]", "7", "false", "null"] {
+        client.check(
+            &format!(r#"["1","2","room:a","push",{json}]"#),
+            &[&format!(r#"["1",null,"room:a","pushed",{json}]"#)],
+        );
+        client.check(
+            &format!(r#"["1","3","room:a","shout",{json}]"#),
+            &[&format!(r#"[null,null,"room:a","shout",{json}]"#)],
+        );
+    }
+}
+
+#[test]
+fn a_push_that_does_not_parse_gets_a_reply_even_without_a_ref() {
+    let server = serve();
+    let mut client = server.connect();
+    client.join("1", "room:a");
+    let reply = r#"["1",null,"room:a","phx_reply",{"response":{"reason":"invalid payload"},"status":"error"}]"#;
+    client.check(r#"["1",null,"room:a",5,{}]"#, &[reply]);
+    client.check(r#"["1","2","room:a","echo",1]"#, &[r#"["1","2","room:a","phx_reply",{"response":1,"status":"ok"}]"#]);
 }
 
 #[test]

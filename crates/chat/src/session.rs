@@ -60,7 +60,7 @@ mod tests {
         // The other node has read the revocation when it delivers a later entry of the shared log.
         let mut later = there.subscribe("chat:later");
         here.broadcast("chat:later", "later", json!({})).unwrap();
-        later.recv().await.unwrap();
+        later.recv().await.unwrap().unwrap();
         for node in [&here, &there] {
             assert!(matches!(check(node, &token).await, Err(SessionError::LoggedOut)));
             assert!(matches!(check(node, &expired).await, Err(SessionError::LoggedOut)));

@@ -35,14 +35,14 @@ fn send_to_nodes(from: &Character, topic: &str, endpoint: &EndpointHandle) {
     let _ = endpoint.broadcast(TOPIC, EVENT, json!(event));
 }
 
-/// Subscribes to the `typing` events of other nodes, and forwards them to the members on this node. The future never
-/// completes.
+/// Subscribes to the `typing` events of other nodes, and forwards them to the members on this node. The future
+/// completes when the server shuts down.
 pub(crate) fn relay(endpoint: EndpointHandle) -> impl Future<Output = ()> + Send {
     let mut others = endpoint.subscribe(TOPIC);
     async move {
-        loop {
+        while let Some(next) = others.recv().await {
             // An error means that this subscription has missed typing events. They are outdated anyway, so continue.
-            let Ok(broadcast) = others.recv().await else { continue };
+            let Ok(broadcast) = next else { continue };
             let Ok(TypingEvent { node, topic, from }) = broadcast.payload().parse() else { continue };
             if node != endpoint.node_name() {
                 let _ = endpoint.local_broadcast(topic, EVENT, json!({ "from": from }));
@@ -70,7 +70,7 @@ mod tests {
         let mut topic = there.subscribe("chat:a");
         let ada = Character::named("Ada").expect("a name");
         send_to_nodes(&ada, "chat:a", &here);
-        let heard = topic.recv().await.expect("one message");
+        let heard = topic.recv().await.unwrap().expect("one message");
         let payload: serde_json::Value = heard.payload().parse().expect("JSON");
         assert_eq!((heard.event(), payload), (EVENT, json!({ "from": ada })));
     }

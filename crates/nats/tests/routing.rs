@@ -104,7 +104,7 @@ async fn only_joins_beyond_the_limit_of_subscriptions_are_refused() {
     assert!(join(&node, &late).await.is_empty());
 
     other.handle.broadcast("room:1", "said", json!({})).expect("a broadcast");
-    timeout(PATIENCE, member.recv()).await.expect("the member keeps its topic").expect("no lag");
+    timeout(PATIENCE, member.recv()).await.expect("the member keeps its topic").expect("not ended").expect("no lag");
 
     node.adapter.unsubscribe(confirmed[0]);
     assert_eq!(join(&node, &late).await.len(), 1);

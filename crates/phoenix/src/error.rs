@@ -52,8 +52,8 @@ impl DecodeError {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum EncodeError {
-    /// The payload of a push or broadcast is not a JSON object. Clients ignore such a frame (protocol.md, "Version 2").
-    #[error("the payload of a push or broadcast must be a JSON object such as json!({{ \"text\": \"hi\" }}), got {0}")]
+    /// The payload is not a JSON object. Only [`Payload::require_object`](crate::Payload::require_object) returns this error.
+    #[error("expected a JSON object as the payload, got {0}")]
     NotAnObject(String),
     /// The payload is bytes, but the client's version of the protocol has no binary payloads.
     #[error("this serializer cannot carry a binary payload")]
@@ -101,15 +101,24 @@ impl PayloadError {
         }
     }
 
+    /// The `reason` in the error reply for the client that sent the wrong event or payload.
+    pub(crate) fn reason(&self) -> &'static str {
+        match self {
+            // An unknown variant at line 0 means that the event's name is unknown. serde gets that name as a plain
+            // string, but reads all other values from JSON text, so their errors have a line number.
+            Self::Json(error) if error.line() == 0 && error.to_string().starts_with("unknown variant `") => {
+                "unknown event"
+            }
+            _ => INVALID_PAYLOAD,
+        }
+    }
+
     /// The payload of the error reply for the client that sent the wrong payload.
     pub(crate) fn explain(&self) -> impl serde::Serialize + use<> {
         let Self::Json(error) = self else {
             return Explanation { reason: INVALID_PAYLOAD, field: None, message: self.to_string() };
         };
         let text = error.to_string();
-        // An unknown variant at line 0 means that the event's name is unknown. serde gets that name as a plain string,
-        // but reads all other values from JSON text, so their errors have a line number.
-        let is_event = error.line() == 0 && text.starts_with("unknown variant `");
         let text = text.strip_suffix(&format!(" at line {} column {}", error.line(), error.column())).unwrap_or(&text);
         let (path, fault) = split_path(text);
         let message = without_values(fault).unwrap_or_else(|| fault.chars().take(MAX_MESSAGE_CHARS).collect());
@@ -120,7 +129,7 @@ impl PayloadError {
             (Some(path), Some(name)) => Some(format!("{path}.{name}")),
             (path, name) => path.or(name).map(String::from),
         };
-        Explanation { reason: if is_event { "unknown event" } else { INVALID_PAYLOAD }, field, message }
+        Explanation { reason: self.reason(), field, message }
     }
 }
 

@@ -43,8 +43,7 @@ const UNTAGGED: &str = "the type lacks #[serde(tag = \"event\", content = \"payl
 ///
 /// This trait is implemented for [`RawEvent`] and for any type that serde can deserialize from
 /// `{"event": .., "payload": ..}`. That's usually an enum with `#[serde(tag = "event", content = "payload")]`. An event
-/// with no matching variant is an error. By default, it closes the channel, as a missing `handle_in` clause does in
-/// Phoenix.
+/// with no matching variant is an error, which the client receives as an `error` reply.
 ///
 /// To accept a binary payload, use a variant such as `Upload(Bytes)`. Its only field must be `bytes::Bytes`,
 /// `serde_bytes::ByteBuf`, or another type that deserializes from bytes.

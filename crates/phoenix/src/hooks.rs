@@ -7,6 +7,12 @@ pub use crate::scan::{scan_array, scan_json, scan_object, scan_value};
 pub use crate::shorten::shorten;
 pub use crate::topic::TopicPattern;
 
+/// The `reason` that [`explain`] gives, without the details.
+#[must_use]
+pub fn reason_of(error: &crate::PayloadError) -> &'static str {
+    error.reason()
+}
+
 /// The payload of the error reply for the client that sent the wrong payload.
 #[must_use]
 pub fn explain(error: &crate::PayloadError) -> impl serde::Serialize + use<> {

@@ -218,7 +218,7 @@ pub enum Outgoing<'a> {
         topic: &'a str,
         /// The event.
         event: &'a str,
-        /// An object, or bytes.
+        /// Any JSON value, or bytes.
         payload: &'a Payload,
     },
     /// The reply to one message.
@@ -240,7 +240,7 @@ pub enum Outgoing<'a> {
         topic: &'a str,
         /// The event.
         event: &'a str,
-        /// An object, or bytes.
+        /// Any JSON value, or bytes.
         payload: &'a Payload,
     },
     /// The channel has ended, and the client should not rejoin.

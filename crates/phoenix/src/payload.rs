@@ -106,7 +106,10 @@ impl Payload {
         }
     }
 
-    /// Checks that the payload is a JSON object or bytes, as required for pushes and broadcasts.
+    /// Checks that the payload is a JSON object or bytes.
+    ///
+    /// Phoenix sends no other payloads in pushes and broadcasts, so some third-party clients can't read them. If you
+    /// serve such clients, check a client's payload before you forward it.
     ///
     /// # Errors
     /// Returns [`EncodeError::NotAnObject`] for any other JSON value.
@@ -206,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn ch_m13_only_objects_and_bytes_may_be_pushed() {
+    fn require_object_accepts_only_objects_and_bytes() {
         for (payload, expected) in [
             (json!({}).into_payload().unwrap(), true),
             (json!({ "a": 1 }).into_payload().unwrap(), true),

@@ -89,7 +89,7 @@ impl Sql {
 }
 
 pub(crate) async fn next(subscription: &mut Subscription) -> Broadcast {
-    timeout(PATIENCE, subscription.recv()).await.expect("a broadcast in time").expect("no lag")
+    timeout(PATIENCE, subscription.recv()).await.expect("a broadcast in time").expect("not ended").expect("no lag")
 }
 
 pub(crate) fn number(broadcast: &Broadcast) -> u64 {

@@ -119,7 +119,8 @@ async fn databases_with_different_numbers_are_isolated() {
             for (number, ((sender, _), inbox)) in applications.iter().zip(&mut inboxes).enumerate() {
                 let event = format!("{round} of {number}");
                 sender.handle.broadcast("inbox:7", &event, json!({})).expect("it is connected");
-                let received = timeout(PATIENCE, inbox.recv()).await.expect("a broadcast").expect("no lag");
+                let received =
+                    timeout(PATIENCE, inbox.recv()).await.expect("a broadcast").expect("not ended").expect("no lag");
                 assert_eq!(received.event(), event);
             }
         }

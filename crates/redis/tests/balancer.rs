@@ -48,7 +48,11 @@ async fn ten_nodes_deliver_every_broadcast_although_the_replica_is_cut_off() {
             let event = format!("from {number}");
             node.broadcast(topic, &event, json!({})).expect("a broadcast");
             for subscription in &mut subscriptions {
-                let broadcast = timeout(PATIENCE, subscription.recv()).await.expect("it arrives").expect("no lag");
+                let broadcast = timeout(PATIENCE, subscription.recv())
+                    .await
+                    .expect("it arrives")
+                    .expect("not ended")
+                    .expect("no lag");
                 assert_eq!(broadcast.event(), event);
             }
         }

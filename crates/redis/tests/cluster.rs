@@ -50,7 +50,7 @@ async fn a_node_hears_others_after_a_large_broadcast_of_its_own() {
     for (sender, receiver, bytes) in [(0, 1, 32 << 10), (1, 0, 1)] {
         let mut subscription = nodes[receiver].handle.subscribe("room:1");
         nodes[sender].handle.broadcast("room:1", "said", json!({ "text": "x".repeat(bytes) })).expect("a broadcast");
-        timeout(PATIENCE, subscription.recv()).await.expect("a broadcast in time").expect("no lag");
+        timeout(PATIENCE, subscription.recv()).await.expect("a broadcast in time").expect("not ended").expect("no lag");
         assert_eq!(nodes[sender].log().bounds().await.expect("an answer").last, 0);
     }
 }

@@ -176,7 +176,10 @@ async fn a_shard_that_is_down_affects_only_its_topics() {
         say("elsewhere", "said").expect("a broadcast");
         other.handle.direct_broadcast(node.adapter.node_name(), "room:1", "direct", json!({})).expect("a broadcast");
         for (subscription, event) in [(&mut elsewhere, "said"), (&mut member, "direct")] {
-            assert_eq!(timeout(PATIENCE, subscription.recv()).await.expect(event).expect("no lag").event(), event);
+            assert_eq!(
+                timeout(PATIENCE, subscription.recv()).await.expect(event).expect("not ended").expect("no lag").event(),
+                event
+            );
         }
         let joined = node.adapter.subscribe("joined meanwhile").expect("a round");
         timeout(PATIENCE, joined).await.expect("a join does not wait for the shard").expect("no refusal");
@@ -214,7 +217,7 @@ async fn a_shard_that_hangs_delays_other_broadcasts_once_in_time() {
         other.adapter.flush().await;
         assert!(other.adapter.is_topic_down("room:1"), "a flush has ended before the loss was known");
         other.handle.direct_broadcast(node.adapter.node_name(), "direct", "said", json!({})).expect("a broadcast");
-        timeout(PATIENCE, direct.recv()).await.expect("a direct broadcast").expect("no lag");
+        timeout(PATIENCE, direct.recv()).await.expect("a direct broadcast").expect("not ended").expect("no lag");
         assert!(since.elapsed() < Duration::from_millis(limit), "it has taken {:?}", since.elapsed());
     }
     shard.signal("CONT");

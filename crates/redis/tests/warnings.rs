@@ -145,7 +145,7 @@ async fn phoenix_causes_one_warning_for_each_reason(server: &Server) {
         publish.exec(&mut connection).expect("it publishes");
     }
     for _ in 0..2 {
-        timeout(PATIENCE, subscription.recv()).await.expect("a broadcast comes").expect("no lag");
+        timeout(PATIENCE, subscription.recv()).await.expect("a broadcast comes").expect("not ended").expect("no lag");
     }
     let log = take_log();
     let [name, unknown, history] = log.lines().collect::<Vec<_>>()[..] else { panic!("expected 4 lines: {log}") };

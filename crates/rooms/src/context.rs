@@ -75,7 +75,7 @@ impl<R: Room> RoomContext<R> {
     /// topic receive it as an ordinary broadcast. It isn't stored in the topic's
     /// [history](wingbeat_channels::Endpoint::with_history).
     ///
-    /// If the payload is neither a JSON object nor bytes, or the event is [reserved](BroadcastError::Reserved), the
+    /// If the payload can't be serialized, or the event is [reserved](BroadcastError::Reserved), the
     /// room sends nothing and logs an error. It does not panic, because all members would lose their unsaved changes.
     pub fn broadcast(&mut self, event: &str, payload: impl IntoPayload) {
         let sent = self.try_broadcast(event, payload);
@@ -111,7 +111,7 @@ impl<R: Room> RoomContext<R> {
     /// ```
     ///
     /// # Errors
-    /// Returns an error if the payload is neither a JSON object nor bytes, or the event is reserved. In that case,
+    /// Returns an error if the payload can't be serialized, or the event is reserved. In that case,
     /// nothing is sent.
     pub fn try_broadcast(&mut self, event: &str, payload: impl IntoPayload) -> Result<(), BroadcastError> {
         self.audience.broadcast(event, hooks::check(event, payload)?, None);

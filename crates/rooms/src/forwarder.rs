@@ -58,10 +58,11 @@ impl<R: Room> PushForwarder for CallForwarder<R> {
         if !self.allows(&call) {
             return Some(Box::pin(async { unauthorized() }));
         }
-        Some(match &self.line {
-            MemberLine::Here(line) => Box::pin(line.add::<R>(call, payload.len()).outcome()),
-            MemberLine::Elsewhere(member) => member.send::<R>(&call, CallOrder::InLine),
-        })
+        // Like a push that doesn't parse, a call that can't be serialized is left to `handle_in`, which reports it.
+        match &self.line {
+            MemberLine::Here(line) => Some(Box::pin(line.add::<R>(call, payload.len()).ok()?.outcome())),
+            MemberLine::Elsewhere(member) => member.send::<R>(&call, CallOrder::InLine).ok(),
+        }
     }
 
     fn withdraw(&self) {

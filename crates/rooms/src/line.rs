@@ -16,10 +16,11 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use wingbeat_channels::hooks::{ForwardedOutcome, Recipient, RemovalCheck};
 use wingbeat_channels::{Channel, Context, EndpointHandle, Outcome};
+use wingbeat_phoenix::PayloadError;
 
 use crate::call::Call;
 use crate::cluster::held_calls::{MAX_AHEAD_BYTES, MAX_UNDELIVERED_BYTES, call_bytes};
-use crate::membership::{answered_here, not_serializable, settle, wait_here};
+use crate::membership::{answered_here, settle, wait_here};
 use crate::request::{CallOrigin, RoomAnswer, RoomRequest, WaitingCaller};
 use crate::room::Room;
 use crate::runner::Runner;
@@ -87,15 +88,19 @@ impl LocalLine {
     }
 
     /// Makes a call that is already due.
-    pub(crate) fn call<R: Room>(self: &Arc<Self>, call: R::In) -> ForwardedOutcome {
+    pub(crate) fn call<R: Room>(self: &Arc<Self>, call: R::In) -> Result<ForwardedOutcome, PayloadError> {
         let payload_bytes = 0;
-        Box::pin(self.add::<R>(call, payload_bytes).outcome())
+        Ok(Box::pin(self.add::<R>(call, payload_bytes)?.outcome()))
     }
 
     /// Adds a call to the line. `payload_bytes` is the size of its push.
-    pub(crate) fn add<R: Room>(self: &Arc<Self>, call: R::In, payload_bytes: usize) -> CallInLine {
-        let call = self.slot.kind.call::<R>(call).unwrap_or_else(|error| not_serializable(&error));
-        self.hold(call, call_bytes(payload_bytes))
+    pub(crate) fn add<R: Room>(
+        self: &Arc<Self>,
+        call: R::In,
+        payload_bytes: usize,
+    ) -> Result<CallInLine, PayloadError> {
+        let call = self.slot.kind.call::<R>(call)?;
+        Ok(self.hold(call, call_bytes(payload_bytes)))
     }
 
     fn hold(self: &Arc<Self>, call: Call, bytes: usize) -> CallInLine {

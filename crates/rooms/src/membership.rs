@@ -223,20 +223,27 @@ impl<R: Room> Membership<R> {
     /// own save and, if the room is on another node, for a round trip. [`RoomChannel`](crate::RoomChannel) and
     /// [`AuthorizedChannel`](crate::AuthorizedChannel) don't have this limit.
     ///
-    /// # Panics
-    /// Panics if `call` has to be [serialized](Room::In) and serialization fails.
+    /// # Calls that can't be serialized
+    /// If `call` has to be [serialized](Room::In) and serialization fails, the server logs an error, and the outcome
+    /// closes the channel with `phx_error`.
     pub async fn call(&self, call: R::In) -> Outcome {
         let Self { stay, recipient, .. } = self;
         if recipient.has_ended() {
             return ServerRefusal::Unavailable.into();
         }
         if let Some(line) = &self.line {
-            return line.call::<R>(call).await;
+            return match line.call::<R>(call) {
+                Ok(outcome) => outcome.await,
+                Err(error) => not_serializable(&error),
+            };
         }
         match &stay.room {
             RoomLocation::Here(slot) => {
                 let (sender, mut answer) = oneshot::channel();
-                let call = slot.kind.call::<R>(call).unwrap_or_else(|error| not_serializable(&error));
+                let call = match slot.kind.call::<R>(call) {
+                    Ok(call) => call,
+                    Err(error) => return not_serializable(&error),
+                };
                 let request = RoomRequest::Call(CallOrigin::Member(stay.id), call, WaitingCaller::Here(sender));
                 let offered = slot.offer_from(Some(recipient), request, Runner::start_here);
                 let answer = match answered_here(offered, &mut answer) {
@@ -247,7 +254,10 @@ impl<R: Room> Membership<R> {
             }
             RoomLocation::Elsewhere(remote) => {
                 let order = if self.forwarder.is_some() { CallOrder::InLine } else { CallOrder::Alone };
-                remote.send::<R>(&call, order).await
+                match remote.send::<R>(&call, order) {
+                    Ok(outcome) => outcome.await,
+                    Err(error) => not_serializable(&error),
+                }
             }
         }
     }
@@ -289,8 +299,12 @@ pub(crate) fn settle(answer: Option<RoomAnswer>, kind: &RoomKind, recipient: &Re
     outcome(answer)
 }
 
-pub(crate) fn not_serializable(error: &PayloadError) -> ! {
-    panic!("a call cannot be serialized, so it could not reach a room on another node: {error}")
+/// Ends the channel, because a later call must not run without this one.
+#[cold]
+fn not_serializable(error: &PayloadError) -> Outcome {
+    let text = "a call cannot be serialized, so it could not reach a room on another node";
+    wingbeat_base::error_throttled!(error = error.to_string(), "{text}");
+    Outcome::stop(wingbeat_channels::Reason::Other(text.into()))
 }
 
 /// Returns the answer if the request was handled on this thread at once, without waiting in the room's queue.

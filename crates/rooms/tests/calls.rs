@@ -68,7 +68,7 @@ fn a_subscriber_that_is_no_member_gets_the_broadcasts() {
     here_and_elsewhere(RoomOptions::new(), async |node, _| {
         let mut subscription = node.0.handle().subscribe("list:1");
         node.call(Edit::Add { n: 5 }).await.unwrap();
-        let broadcast = subscription.recv().await.unwrap();
+        let broadcast = subscription.recv().await.unwrap().unwrap();
         assert_eq!((broadcast.event(), broadcast.payload().as_json()), ("added", Some(r#"{"n":5}"#)));
     });
 }

@@ -6,12 +6,15 @@ use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
+use axum::Router;
+use axum::extract::ConnectInfo;
+use axum::routing::any;
 use wingbeat_testkit::frame::{TEXT, masked};
-use wingbeat_testkit::{Folder, Identity, PATIENCE, Peer, dial, eventually, upgrade};
+use wingbeat_testkit::{Folder, Identity, PATIENCE, Peer, block_on, dial, eventually, upgrade};
 use wingbeat_transport::listen::{ForwardedFields, Listener, Network, TlsConfig};
 use wingbeat_transport::mount::Request;
 use wingbeat_transport::options::CheckOrigin;
-use wingbeat_transport::{Cause, Config, Context, Handler, Message, Server};
+use wingbeat_transport::{Cause, Config, Context, Handler, Message, Server, WebSocketUpgrade};
 use wingbeat_websocket::CloseCode;
 
 use crate::support::clock::PRECISION;
@@ -177,6 +180,51 @@ fn ws_sec_forwarded_header_fields_count_from_trusted_proxies_only() {
     let own = stream.local_addr().expect("connected").to_string();
     open(stream, "/", "X-Forwarded-For: 127.0.0.1\r\nForwarded: for=127.0.0.1\r\nX-Forwarded-Proto: https\r\n");
     expect(&seen, Some(&own), "http", "127.0.0.1:80");
+}
+
+/// The `client` field of the response to a request over HTTP/2.
+fn ask_over_http2(addr: SocketAddr, forwarded_for: &str) -> String {
+    block_on(async {
+        let stream = tokio::net::TcpStream::connect(addr).await.expect("someone listens");
+        let (mut client, connection) = h2::client::handshake(stream).await.expect("HTTP/2");
+        tokio::spawn(connection);
+        let request = http::Request::get("http://localhost/").header("x-forwarded-for", forwarded_for).body(());
+        let response = client.send_request(request.unwrap(), true).unwrap().0.await.expect("a response");
+        response.headers()["client"].to_str().unwrap().to_owned()
+    })
+}
+
+#[test]
+fn axum_routes_get_the_same_address_as_mounts() {
+    let config = config()
+        .with_listener(Listener::tcp(ANY_PORT))
+        .with_listener(Listener::tcp(ANY_PORT).with_trusted_proxies(Network::loopback()))
+        .with_listener(Listener::tcp(ANY_PORT).with_trusted_proxies([network("10.0.0.0/8")]))
+        .with_listener(Listener::tcp(ANY_PORT).with_proxy_protocol(Network::loopback()));
+    let field = |ConnectInfo(client): ConnectInfo<SocketAddr>| [("client", client.to_string())];
+    let socket = async move |info, upgrade: WebSocketUpgrade| (field(info), upgrade.on_upgrade(async |_| {}));
+    let app: Router = Router::new().route("/", any(async move |info| field(info))).route("/ws", any(socket));
+    let server = TestServer::of(Server::new(config).start(app).expect("it starts"));
+    let addrs = server.local_addrs().to_vec();
+
+    let fields = "X-Forwarded-For: 10.66.66.66, 198.51.100.7\r\n";
+    for (addr, preamble, reported) in [
+        (addrs[0], vec![], None),
+        (addrs[1], vec![], Some("198.51.100.7:0")),
+        (addrs[2], vec![], None),
+        (addrs[3], v2([192, 0, 2, 1], 5555), Some("192.0.2.1:5555")),
+    ] {
+        for (request, status) in
+            [(format!("GET / HTTP/1.1\r\nHost: h\r\n{fields}\r\n"), 200), (upgrade("/ws", addr, fields), 101)]
+        {
+            let stream = proxied(addr, &preamble);
+            let own = stream.local_addr().expect("connected").to_string();
+            let response = Peer::over(stream).ask(&request);
+            assert_eq!((response.status, response.all("client")), (status, vec![reported.unwrap_or(&own)]));
+        }
+    }
+    assert!(ask_over_http2(addrs[0], "198.51.100.7").starts_with("127.0.0.1:"));
+    assert_eq!(ask_over_http2(addrs[1], "198.51.100.7"), "198.51.100.7:0");
 }
 
 #[test]

@@ -6,9 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
-use wingbeat_base::escaped::Escaped;
-use wingbeat_base::warn_throttled;
-use wingbeat_base::{ExpiryTime, wall_time};
+use wingbeat_base::{ExpiryTime, error_throttled, wall_time, warn_throttled};
 use wingbeat_phoenix::{EncodeError, IntoPayload, Outgoing, Payload, RefBuf, Topic, events};
 use wingbeat_transport::hooks::Shedding;
 use wingbeat_transport::{ConnectionHandle, EncodedMessage, SendError};
@@ -23,7 +21,6 @@ use super::task::is_dismissed;
 use crate::callback::stop_at_next_wait;
 use crate::delivery::{Author, Delivery, Intercepted, MemberId, SubscriberId};
 use crate::handle::EndpointHandle;
-use crate::payload::{object_or_panic, payload_or_panic};
 use crate::presence::Tracked;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
@@ -48,7 +45,7 @@ use crate::worker::{ChannelSubscriptions, SubscribeError, post};
 ///
 /// # Ways to send
 ///
-/// Each method takes an event name and a payload, which must be a JSON object or bytes. Methods with `event` in their
+/// Each method takes an event name and a payload, which can be any JSON value or bytes. Methods with `event` in their
 /// name take a variant of your enum instead. To use a variant with another method, split it into a name and a payload
 /// with [`RawEvent::new`](crate::RawEvent::new).
 ///
@@ -318,30 +315,31 @@ impl<C: Channel> Context<C> {
     /// suspended. The channel then closes with [`Reason::Crashed`](crate::Reason::Crashed). The client receives
     /// `phx_error` and rejoins, so it never misses a message silently.
     ///
-    /// # Panics
-    /// Panics if the message can't be encoded, which closes the channel. In version 2 of the protocol, `payload` must
-    /// be a JSON object or bytes. With bytes, the topic and the event are limited to 255 bytes each. In version 1,
-    /// `payload` can be any JSON value, but not bytes.
-    #[track_caller]
+    /// # When the message can't be encoded
+    /// If the message can't be encoded, the server logs an error and closes the channel in the same way. This happens
+    /// if serde can't convert `payload` to JSON, as with a map whose keys are tuples. It also happens with bytes, if
+    /// the topic or the event is longer than 255 bytes, or if the client uses version 1 of the protocol.
     pub fn push(&self, event: &str, payload: impl IntoPayload) {
-        self.push_payload(event, &payload_or_panic(payload));
+        match payload.into_payload() {
+            Ok(payload) => self.push_payload(event, &payload),
+            Err(error) => self.end_after_mistake(&error),
+        }
     }
 
     /// Like [`push`](Self::push), but returns an error instead of closing the channel.
     ///
     /// # Errors
-    /// Returns an error if the payload is neither a JSON object nor bytes, the client's serializer can't encode the
-    /// message, or the worker's inbox is full. The client doesn't receive the message in these cases.
+    /// Returns an error if the message can't be encoded, or if the worker's inbox is full. The client doesn't receive
+    /// the message in these cases.
     pub fn try_push(&self, event: &str, payload: impl IntoPayload) -> Result<(), PushError> {
         let payload = payload.into_payload().map_err(EncodeError::from)?;
         Ok(self.try_send(self.encode_push(event, &payload)?, None)?)
     }
 
-    #[track_caller]
     pub(super) fn push_payload(&self, event: &str, payload: &Payload) {
         match self.encode_push(event, payload) {
             Ok(message) => self.send(message),
-            Err(error) => panic!("{}", Escaped(error)),
+            Err(error) => self.end_after_mistake(&error),
         }
     }
 
@@ -408,6 +406,31 @@ impl<C: Channel> Context<C> {
         stop_at_next_wait();
     }
 
+    /// Ends the channel, because the application has passed a message that can never be sent.
+    #[cold]
+    pub(super) fn end_after_mistake(&self, error: &dyn std::error::Error) {
+        self.has_lost_message.store(true, Ordering::Relaxed);
+        let _client = self.client.name_in_log();
+        error_throttled!(
+            channel = type_name::<C>(),
+            topic = self.topic.as_str(),
+            error = error.to_string(),
+            "a message cannot be sent; its channel ends"
+        );
+        stop_at_next_wait();
+    }
+
+    /// Handles a push to a channel that has no `handle_in`.
+    pub(super) fn reject_unhandled_push(&self) -> Outcome {
+        let _client = self.client.name_in_log();
+        warn_throttled!(
+            channel = type_name::<C>(),
+            topic = self.topic.as_str(),
+            "a channel without handle_in received a push; the client gets an error reply"
+        );
+        Outcome::reason("unknown event")
+    }
+
     /// Sends an event to all members and subscribers of this topic on all nodes, including this client.
     ///
     /// ```
@@ -424,21 +447,19 @@ impl<C: Channel> Context<C> {
     /// broadcast should have been stored in a [history](crate::Endpoint::with_history), the server also reports a gap
     /// to the topic's clients.
     ///
-    /// # Panics
-    /// Panics if the payload is neither a JSON object nor bytes, or if the event is
-    /// [reserved](BroadcastError::Reserved). The panic closes the channel.
-    #[track_caller]
+    /// If the payload can't be serialized or the event is [reserved](BroadcastError::Reserved), the server logs an
+    /// error and closes the channel, as it does for a [push](Self::push) that can't be encoded.
     pub fn broadcast(&self, event: &str, payload: impl IntoPayload) {
-        self.finish_broadcast(event, self.try_broadcast(event, object_or_panic(payload)));
+        self.finish_broadcast(event, self.try_broadcast(event, payload));
     }
 
-    /// Like [`broadcast`](Self::broadcast), but returns an error instead of panicking.
+    /// Like [`broadcast`](Self::broadcast), but returns an error instead of closing the channel.
     ///
     /// ```
     /// # use wingbeat_channels::*;
     /// # fn example(cx: &mut Context<impl Channel>, event: RawEvent) -> Outcome {
-    /// // The payload comes from a client, so it may be something other than a JSON object.
-    /// match cx.try_broadcast("shout", event.payload) {
+    /// // The event comes from a client, so its name may be reserved.
+    /// match cx.try_broadcast(&event.event, event.payload) {
     ///     Ok(()) => Outcome::NoReply,
     ///     Err(error) => Outcome::reason(error),
     /// }
@@ -482,9 +503,8 @@ impl<C: Channel> Context<C> {
     /// cx.broadcast_from("cursor", json!({ "x": 120, "y": 45 }));
     /// # }
     /// ```
-    #[track_caller]
     pub fn broadcast_from(&self, event: &str, payload: impl IntoPayload) {
-        self.finish_broadcast(event, self.try_broadcast_from(event, object_or_panic(payload)));
+        self.finish_broadcast(event, self.try_broadcast_from(event, payload));
     }
 
     /// Like [`try_broadcast`](Self::try_broadcast), but skips this client.
@@ -495,12 +515,11 @@ impl<C: Channel> Context<C> {
         self.broadcast_except(Some(SubscriberId::channel(self.member(), self.author())), event, payload)
     }
 
-    /// Handles the result of a broadcast whose sender gets no error. The error has already been logged.
-    #[track_caller]
+    /// Handles the result of a broadcast whose sender gets no error. A failed delivery has already been logged.
     pub(super) fn finish_broadcast(&self, event: &str, sent: Result<(), BroadcastError>) {
         match sent {
             Ok(()) => {}
-            Err(error @ BroadcastError::Reserved(_)) => panic!("{error}"),
+            Err(error @ (BroadcastError::Payload(_) | BroadcastError::Reserved(_))) => self.end_after_mistake(&error),
             Err(_) => self.endpoint().pubsub().report_lost(&self.topic, event),
         }
     }
@@ -574,6 +593,12 @@ impl<C: Channel> Context<C> {
     /// Sends the client an intercepted broadcast as `handle_out` has decided. A full inbox ends the channel, as in
     /// `push`.
     pub(crate) fn push_intercepted(&self, delivery: Delivery, intercepted: &Intercepted) -> Outcome {
+        if let Delivery::Change(view) = &delivery
+            && let Some(error) = view.error()
+        {
+            self.end_after_mistake(error);
+            return Outcome::NoReply;
+        }
         if let Some(frame) = intercepted.frame(&delivery, self.client.serializer, &self.join_ref) {
             let slow = self.client.mounted.routes.slow(C::Socket::unscope(&self.topic));
             let shedding = match slow {
@@ -633,7 +658,7 @@ impl<C: Channel> Drop for Context<C> {
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum PushError {
-    /// The payload is neither a JSON object nor bytes, or the client's serializer cannot encode the message.
+    /// The payload cannot be serialized, or the client's serializer cannot encode the message.
     #[error(transparent)]
     Encode(#[from] EncodeError),
     /// The inbox of the connection's worker is full.
@@ -648,7 +673,7 @@ mod tests {
     use wingbeat_phoenix::RawEvent;
 
     use super::*;
-    use crate::{ConnectInfo, Joined, Outcome, Params, Routes};
+    use crate::{ConnectInfo, Joined, Params, Routes};
 
     struct Nobody;
 
@@ -670,10 +695,6 @@ mod tests {
 
         async fn join(_: &Topic, _: Payload, _: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
             Ok(Self.into())
-        }
-
-        async fn handle_in(&mut self, _: RawEvent, _: &mut Context<Self>) -> Outcome {
-            Outcome::NoReply
         }
     }
 

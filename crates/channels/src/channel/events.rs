@@ -4,7 +4,6 @@ use serde::Serialize;
 use wingbeat_phoenix::RawEvent;
 
 use super::{Channel, Context};
-use crate::payload::event_or_panic;
 
 impl<C: Channel> Context<C> {
     /// Like [`push`](Self::push), but takes the event and payload from an enum variant.
@@ -25,25 +24,29 @@ impl<C: Channel> Context<C> {
     /// The enum must have the attribute `#[serde(tag = "event", content = "payload")]`. To use such an enum with any
     /// other method that takes an event and a payload, see [`RawEvent::new`].
     ///
-    /// # Panics
-    /// Panics in the same cases as [`push`](Self::push), or if `event` isn't a variant of such an enum.
-    #[track_caller]
+    /// If `event` isn't a variant of such an enum, the server logs an error and closes the channel.
     pub fn push_event(&self, event: impl Serialize) {
-        let RawEvent { event, payload } = event_or_panic(event);
-        self.push(&event, payload);
+        if let Some(RawEvent { event, payload }) = self.split(event) {
+            self.push(&event, payload);
+        }
     }
 
     /// Like [`broadcast`](Self::broadcast), but takes an enum variant. See [`push_event`](Self::push_event).
-    #[track_caller]
     pub fn broadcast_event(&self, event: impl Serialize) {
-        let RawEvent { event, payload } = event_or_panic(event);
-        self.broadcast(&event, payload);
+        if let Some(RawEvent { event, payload }) = self.split(event) {
+            self.broadcast(&event, payload);
+        }
     }
 
     /// Like [`broadcast_from`](Self::broadcast_from), but takes an enum variant. See [`push_event`](Self::push_event).
-    #[track_caller]
     pub fn broadcast_event_from(&self, event: impl Serialize) {
-        let RawEvent { event, payload } = event_or_panic(event);
-        self.broadcast_from(&event, payload);
+        if let Some(RawEvent { event, payload }) = self.split(event) {
+            self.broadcast_from(&event, payload);
+        }
+    }
+
+    /// Splits an event into its name and its payload. If that fails, ends the channel.
+    fn split(&self, event: impl Serialize) -> Option<RawEvent> {
+        RawEvent::new(event).inspect_err(|error| self.end_after_mistake(error)).ok()
     }
 }

@@ -72,7 +72,7 @@ use crate::token::TokenError;
 // `refining_impl_trait`.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a channel",
-    note = "a channel implements `Channel`, or `TryChannel` whose callbacks return a `Result`: it has a `Socket` type, an `In` type (a serde enum tagged `event`/`payload`, or `RawEvent`), `join` and `handle_in`"
+    note = "a channel implements `Channel`, or `TryChannel` whose callbacks return a `Result`: it has a `Socket` type, an `In` type (a serde enum tagged `event`/`payload`, or `RawEvent`), and `join`"
 )]
 pub trait TryChannel: Sized + Send + 'static {
     /// See [`Channel::Socket`].
@@ -109,7 +109,10 @@ pub trait TryChannel: Sized + Send + 'static {
         &mut self,
         event: Self::In,
         cx: &mut Context<Self>,
-    ) -> impl Future<Output = Result<Outcome, Self::Error>> + Send;
+    ) -> impl Future<Output = Result<Outcome, Self::Error>> + Send {
+        let _ = event;
+        std::future::ready(Ok(cx.reject_unhandled_push()))
+    }
 
     /// See [`Channel::handle_out`].
     fn handle_out(&mut self, broadcast: &Intercepted, cx: &mut Context<Self>) -> impl Future<Output = Delivery> + Send {
@@ -278,10 +281,6 @@ mod tests {
 
         async fn join(_: &Topic, _: Payload, _: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
             Ok(Self.into())
-        }
-
-        async fn handle_in(&mut self, _: RawEvent, _: &mut Context<Self>) -> Result<Outcome, Refusal> {
-            Ok(Outcome::NoReply)
         }
     }
 

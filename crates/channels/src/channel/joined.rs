@@ -14,7 +14,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::sync::Arc;
 
-use wingbeat_phoenix::hooks::shorten;
+use wingbeat_phoenix::hooks::{reason_of, shorten};
 use wingbeat_phoenix::{
     FromEvent, IntoPayload, Message, Name, Payload, PayloadCheck, PayloadError, PayloadRef, Ref, RefBuf, Topic, events,
 };
@@ -28,7 +28,6 @@ use super::{Channel, Context};
 use crate::callback::{catch, catch_or_stop, discard};
 use crate::delivery::{Author, Intercepted};
 use crate::info::Info;
-use crate::payload::payload_or_panic;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 use crate::socket::{TypedClient, story};
@@ -51,17 +50,16 @@ use crate::telemetry::{Verdict, Watch};
 #[derive(Debug)]
 pub struct Joined<C> {
     pub(crate) channel: C,
-    pub(crate) reply: Option<Payload>,
+    pub(crate) reply: Result<Option<Payload>, PayloadError>,
     pub(crate) deaf_to: &'static [&'static str],
 }
 
 impl<C: Channel> Joined<C> {
     /// Accepts the join and sends `reply` to the client.
     ///
-    /// # Panics
-    /// Panics if `reply` can't be serialized. The client then receives the error `join crashed`.
+    /// If `reply` can't be serialized, the server logs the error and rejects the join with `internal error`.
     pub fn with(channel: C, reply: impl IntoPayload) -> Self {
-        Self { channel, reply: Some(payload_or_panic(reply)), deaf_to: &[] }
+        Self { channel, reply: reply.into_payload().map(Some), deaf_to: &[] }
     }
 
     /// Hides broadcasts of the given events from this client, for example because it isn't allowed to see them.
@@ -80,12 +78,23 @@ impl<C: Channel> Joined<C> {
     pub fn deaf_to(self, events: &'static [&'static str]) -> Self {
         Self { deaf_to: events, ..self }
     }
+
+    /// Turns the join into a refusal if its reply, or a message that `join` has sent, cannot be encoded.
+    fn check(self, has_lost_message: bool) -> Result<Self, Refusal> {
+        let refusal = match &self.reply {
+            Err(error) => Refusal::internal(format!("the reply cannot be serialized: {error}")),
+            Ok(_) if has_lost_message => Refusal::internal("a message of the join cannot be sent"),
+            Ok(_) => return Ok(self),
+        };
+        discard(self.channel);
+        Err(refusal)
+    }
 }
 
 /// Replies to the join with `{}`.
 impl<C: Channel> From<C> for Joined<C> {
     fn from(channel: C) -> Self {
-        Self { channel, reply: None, deaf_to: &[] }
+        Self { channel, reply: Ok(None), deaf_to: &[] }
     }
 }
 
@@ -124,13 +133,15 @@ pub(crate) fn join<C: Channel>(request: JoinRequest<'_>) -> Activation {
         let _stopwatch = cx.stopwatch(|route| &route.join);
         let sent = kept_for_story(&payload);
         let joined = catch(pin!(Some(watch.within(async { C::join(&topic, payload, &mut cx).await })))).await;
+        let has_lost_message = *cx.has_lost_message.get_mut();
+        let joined = joined.map(|joined| joined.and_then(|joined| joined.check(has_lost_message)));
         watch.joined(cx.client.tally(), Verdict::of(joined.as_ref()));
         match joined {
             Some(Ok(joined)) => {
                 cx.has_joined = true;
                 cx.client.tally().channels.increment();
                 let Joined { channel, reply, deaf_to } = joined;
-                CallbackEnd::Joined(Box::new(JoinedChannel { channel, cx }), reply, deaf_to)
+                CallbackEnd::Joined(Box::new(JoinedChannel { channel, cx }), reply.unwrap_or_default(), deaf_to)
             }
             Some(Err(refusal)) => {
                 let _client = cx.client.name_in_log();
@@ -191,7 +202,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         // Reading the event may run the application's own `Deserialize`, which may panic.
         let event = match catch_unwind(AssertUnwindSafe(|| C::In::from_checked_event(name, payload, check))) {
             Ok(Ok(event)) => event,
-            Ok(Err(error)) => return self.refuse(name, error),
+            Ok(Err(error)) => return Ok(self.refuse(name, error)),
             Err(_) => {
                 self.cx.client.tally().exceptions.increment();
                 let channel = std::any::type_name::<C>();
@@ -336,32 +347,19 @@ impl<C: Channel> JoinedChannel<C> {
         })
     }
 
-    /// Handles an event that cannot be deserialized as the channel's `In` type. Replies with an error if the mount has
-    /// `tells_payload_errors`. Otherwise returns the channel, which the caller ends.
+    /// Replies with an error to an event that cannot be deserialized as the channel's `In` type. The channel goes on.
     #[cold]
-    fn refuse(self: Box<Self>, name: &Name<'_>, error: PayloadError) -> Result<Activation, Box<dyn Actor>> {
+    fn refuse(self: Box<Self>, name: &Name<'_>, error: PayloadError) -> Activation {
         // Reply `ok` to a `phx_answer`, instead of treating it as an unknown event. A client that has reconnected may
         // send a late answer to another node. If that node has not asked any question yet, it passes the answer to the
         // channel like any other push.
         if name.as_str() == Some(events::ANSWER) {
-            return Ok(Box::pin(std::future::ready(CallbackEnd::Handled(self, Reply::status("ok").into()))));
+            return Box::pin(std::future::ready(CallbackEnd::Handled(self, Reply::status("ok").into())));
         }
         let channel = std::any::type_name::<C>();
         let topic = &self.cx.topic;
         let event = name.as_str().map(shorten);
-        // This warning is throttled. `Some` allows it, and has the number of warnings that were suppressed before.
-        let admitted = self.cx.client.telemetry().wrong_payloads.admit();
-        if !self.cx.client.mounted.options.tells_payload_errors {
-            if let Some(count) = admitted {
-                let error = error.outline();
-                let suppressed = std::num::NonZero::new(count);
-                let text = "the channel ends: its `In` type cannot be read from an event";
-                let _client = self.cx.client.name_in_log();
-                tracing::warn!(channel, topic = topic.as_str(), event, error, suppressed, "{text}");
-            }
-            return Err(self);
-        }
-        if let Some(suppressed) = admitted {
+        if let Some(suppressed) = self.cx.client.telemetry().wrong_payloads.admit() {
             let error = error.outline();
             let _client = self.cx.client.name_in_log();
             tracing::warn!(
@@ -373,7 +371,12 @@ impl<C: Channel> JoinedChannel<C> {
                 "the client sent an event of the wrong shape"
             );
         }
-        Ok(Box::pin(std::future::ready(CallbackEnd::Handled(self, Refusal::from(error).explained().into()))))
+        let refusal = if self.cx.client.mounted.options.tells_payload_errors {
+            Refusal::from(error).explained()
+        } else {
+            Refusal::reason(reason_of(&error))
+        };
+        Box::pin(std::future::ready(CallbackEnd::Handled(self, refusal.into())))
     }
 
     fn reauth(mut self: Box<Self>, payload: Payload, message_ref: RefBuf) -> Activation {
@@ -406,7 +409,7 @@ impl<C: Channel> JoinedChannel<C> {
 
     /// Converts the result of a callback, which is `None` if the callback panicked or was stopped.
     fn into_callback_end(mut self: Box<Self>, handled: Option<Outcome>) -> CallbackEnd {
-        // A push was lost, so the channel ends. `end_after_loss` has already logged this.
+        // A push was lost, so the channel ends. The context has already logged this.
         if *self.cx.has_lost_message.get_mut() {
             self.cx.client.tally().exceptions.increment();
             return CallbackEnd::Crashed(self);

@@ -129,7 +129,7 @@ use crate::socket::Socket;
 /// broadcast and call a room.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a channel",
-    note = "a channel has a `Socket` type, an `In` type (a serde enum tagged `event`/`payload`, or `RawEvent`), `join` and `handle_in`"
+    note = "a channel has a `Socket` type, an `In` type (a serde enum tagged `event`/`payload`, or `RawEvent`), and `join`"
 )]
 pub trait Channel: Sized + Send + 'static {
     /// The socket type whose clients can join this channel.
@@ -138,8 +138,11 @@ pub trait Channel: Sized + Send + 'static {
     /// The events that a client can push.
     ///
     /// Use an enum with `#[serde(tag = "event", content = "payload")]`, or [`RawEvent`](wingbeat_phoenix::RawEvent) to
-    /// accept any event. An unknown event or an invalid payload closes the channel with `phx_error`, unless you
-    /// configure the server to [reply with an error](crate::MountOptions::with_payload_errors) instead.
+    /// accept any event. If a push doesn't fit this type, the client receives an `error` reply with the reason
+    /// `unknown event` or `invalid payload`, and the channel stays open. The reply can also
+    /// [name the invalid field](crate::MountOptions::with_payload_errors).
+    ///
+    /// For a channel that only sends, use `RawEvent` and omit [`handle_in`](Self::handle_in).
     ///
     /// # Custom deserializers
     /// To avoid parsing twice, the server usually relies on this type to validate the JSON. If you implement
@@ -208,7 +211,6 @@ pub trait Channel: Sized + Send + 'static {
     /// # impl Channel for Scores {
     /// #     type Socket = User;
     /// #     type In = RawEvent;
-    /// #     async fn handle_in(&mut self, _: RawEvent, _: &mut Context<Self>) -> Outcome { Outcome::NoReply }
     /// async fn join(_: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
     ///     cx.handle().info(()).map_err(Refusal::reason)?;
     ///     Ok(Self.into())
@@ -228,7 +230,12 @@ pub trait Channel: Sized + Send + 'static {
     ) -> impl Future<Output = Result<Joined<Self>, Refusal>> + Send;
 
     /// Handles an `event` that the client pushed. To use `?` here, implement [`TryChannel`] instead.
-    fn handle_in(&mut self, event: Self::In, cx: &mut Context<Self>) -> impl Future<Output = Outcome> + Send;
+    ///
+    /// By default, the client receives an `error` reply with the reason `unknown event`, and the server logs a warning.
+    fn handle_in(&mut self, event: Self::In, cx: &mut Context<Self>) -> impl Future<Output = Outcome> + Send {
+        let _ = event;
+        std::future::ready(cx.reject_unhandled_push())
+    }
 
     /// Decides what this client receives when an event in [`INTERCEPT`](Self::INTERCEPT) is broadcast.
     ///

@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use wingbeat_phoenix::{IntoPayload, Payload};
+use wingbeat_base::error_throttled;
+use wingbeat_phoenix::{IntoPayload, Payload, PayloadError};
 
-use crate::payload::payload_or_panic;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 
@@ -26,9 +26,8 @@ pub struct Reply {
 impl Reply {
     /// Creates an `ok` reply. The payload can be any JSON value, or bytes.
     ///
-    /// # Panics
-    /// Panics if `payload` can't be serialized, as do the other constructors that take a payload. In a callback, the
-    /// panic closes the channel.
+    /// If `payload` can't be serialized, the server logs an error, and the client receives an `error` reply with the
+    /// reason `internal error` instead. The same goes for the other constructors that take a payload.
     pub fn ok(payload: impl IntoPayload) -> Self {
         Self::with("ok", payload)
     }
@@ -40,7 +39,16 @@ impl Reply {
 
     /// Creates a reply with a custom status and a payload.
     pub fn with(status: impl Into<Cow<'static, str>>, payload: impl IntoPayload) -> Self {
-        Self { status: status.into(), payload: Some(payload_or_panic(payload)) }
+        match payload.into_payload() {
+            Ok(payload) => Self { status: status.into(), payload: Some(payload) },
+            Err(error) => Self::not_serializable(error),
+        }
+    }
+
+    #[cold]
+    fn not_serializable(error: PayloadError) -> Self {
+        error_throttled!(error = error.to_string(), "the payload of a reply cannot be serialized");
+        Refusal::internal(error).into()
     }
 
     /// Creates a reply with only a status. The client receives `{}` as the response.
@@ -84,7 +92,7 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// Sends an `ok` reply. Like [`Reply::ok`], this panics if `payload` can't be serialized.
+    /// Sends an `ok` reply. See [`Reply::ok`] for the payload.
     ///
     /// ```
     /// # use serde_json::json;
@@ -95,7 +103,7 @@ impl Outcome {
         Self::Reply(Reply::ok(payload))
     }
 
-    /// Sends an `error` reply. Like [`Reply::ok`], this panics if `payload` can't be serialized.
+    /// Sends an `error` reply. See [`Reply::ok`] for the payload.
     ///
     /// ```
     /// # use serde_json::json;

@@ -202,9 +202,6 @@ impl<C: Channel> Context<C> {
     /// Once a client has the list, the server skips its diffs while it is too far behind, and sends it a new list when
     /// it has caught up. The client gets every diff if the channel [intercepts](Channel::INTERCEPT) `presence_diff`, or
     /// if the topic has a [dispatcher](crate::PresenceOptions::with_dispatcher).
-    ///
-    /// # Panics
-    /// Panics if the client's serializer can't encode the message.
     pub async fn push_presences(&mut self) {
         if let Some(after_reply) = self.after_reply() {
             return after_reply.add(JoinStep::PushPresences);

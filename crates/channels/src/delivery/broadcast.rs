@@ -103,7 +103,7 @@ pub(crate) struct Stamp {
 }
 
 impl Broadcast {
-    /// Creates a broadcast for all subscribers but `except`. The payload must be a JSON object or bytes.
+    /// Creates a broadcast for all subscribers but `except`.
     pub(crate) fn new(
         context: Arc<BroadcastContext>,
         topic: Topic,
@@ -166,7 +166,7 @@ impl Broadcast {
         &self.0.event
     }
 
-    /// Returns the payload: a JSON object, or bytes.
+    /// Returns the payload.
     pub fn payload(&self) -> &Payload {
         &self.0.payload
     }

@@ -11,13 +11,12 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use wingbeat_base::error_throttled;
-use wingbeat_phoenix::{IntoPayload, Outgoing, Payload, RefBuf};
+use wingbeat_phoenix::{IntoPayload, Outgoing, Payload, PayloadError, RefBuf};
 use wingbeat_transport::EncodedMessage;
 use wingbeat_transport::hooks::Shedding;
 
 use super::broadcast::Broadcast;
 use super::when_slow::SlowPolicy;
-use crate::payload::object_or_panic;
 use crate::reason::Reason;
 use crate::serializers::{SerializerId, encode};
 
@@ -72,10 +71,6 @@ impl Intercepted {
     ///
     /// On each worker, only the first channel to use a key calls `make`. The payload must therefore depend only on the
     /// broadcast and the key.
-    ///
-    /// # Panics
-    /// Panics if `make` returns neither a JSON object nor bytes. The panic closes the channel.
-    #[track_caller]
     pub fn once<K, P>(&self, key: K, make: impl FnOnce() -> P) -> View
     where
         K: Eq + Hash + Send + 'static,
@@ -154,17 +149,25 @@ pub struct View(Arc<ViewData>);
 
 struct ViewData {
     payload: Payload,
+    /// Why the application's payload could not be serialized. `payload` is then empty, and is never sent.
+    error: Option<PayloadError>,
     frames: PushFrames,
 }
 
 impl View {
     /// Creates a view for a single client. If several clients receive the same view, [`Intercepted::once`] is cheaper.
     ///
-    /// # Panics
-    /// Panics if `payload` is neither a JSON object nor bytes. The panic closes the channel.
-    #[track_caller]
+    /// If `payload` can't be serialized, delivering the view logs an error and closes the channel.
     pub fn new(payload: impl IntoPayload) -> Self {
-        Self(Arc::new(ViewData { payload: object_or_panic(payload), frames: PushFrames::default() }))
+        let (payload, error) = match payload.into_payload() {
+            Ok(payload) => (payload, None),
+            Err(error) => (Payload::empty(), Some(error)),
+        };
+        Self(Arc::new(ViewData { payload, error, frames: PushFrames::default() }))
+    }
+
+    pub(crate) fn error(&self) -> Option<&PayloadError> {
+        self.0.error.as_ref()
     }
 
     /// Returns the payload.

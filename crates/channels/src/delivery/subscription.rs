@@ -1,16 +1,16 @@
 //! Subscriptions of tasks. Each has a bounded queue, which the sender of a broadcast fills. A full queue drops its
-//! oldest broadcasts, so a slow task never blocks a sender.
+//! oldest broadcasts, so a slow task never blocks a sender. A shutdown ends all subscriptions.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::fmt;
-use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll, Waker};
 
+use futures_util::{Stream, StreamExt as _};
 use parking_lot::{Mutex, RwLock};
 use wingbeat_phoenix::Topic;
-use wingbeat_transport::hooks::note_endless_wait;
 use wingbeat_transport::workers::Workers;
 
 use super::broadcast::{Broadcast, SubscriberId};
@@ -25,18 +25,32 @@ const MAX_BYTES: usize = 16 << 20;
 
 /// Receives a topic's broadcasts outside a channel, such as in a background task, an HTTP handler or a test.
 ///
-/// Create one with [`EndpointHandle::subscribe`](crate::EndpointHandle::subscribe), and drop it to unsubscribe.
+/// ```
+/// use wingbeat_channels::{EndpointHandle, Lagged};
+///
+/// async fn print_orders(endpoint: EndpointHandle) {
+///     let mut orders = endpoint.subscribe("orders");
+///     while let Some(next) = orders.recv().await {
+///         match next {
+///             Ok(broadcast) => println!("{}", broadcast.event()),
+///             Err(Lagged(count)) => println!("missed {count} broadcasts"),
+///         }
+///     }
+///     println!("the server is shutting down");
+/// }
+/// ```
+///
+/// Create one with [`EndpointHandle::subscribe`](crate::EndpointHandle::subscribe), and drop it to unsubscribe. A
+/// subscription is also a [`Stream`] of the same items that [`recv`](Self::recv) returns.
 ///
 /// A subscription buffers up to 1,024 broadcasts or 16 MiB. When the buffer is full, it drops the oldest broadcasts,
-/// and [`recv`](Self::recv) reports how many were dropped.
+/// and `recv` reports how many were dropped.
 ///
-/// # Streaming a subscription in an HTTP response
-/// A subscription never ends on its own, so it keeps receiving broadcasts during a drain. If a response body waits
-/// directly on a subscription, Wingbeat's server ends the response once the drain has closed the connections.
-///
-/// If you use another HTTP server, or if a task forwards the broadcasts to the body through a queue, end the response
-/// yourself when [`Workers::closed`](wingbeat_transport::workers::Workers::closed) returns. Otherwise, the response
-/// delays the drain.
+/// # Shutdown
+/// Once a drain or shutdown has [closed](wingbeat_transport::workers::Workers::closed) the connections, a subscription
+/// receives no new broadcasts, not even from tasks or rooms that are still finishing. It returns the ones in its
+/// buffer, and then ends. A subscription that you create after that point ends immediately. So neither a task nor an
+/// HTTP response that reads a subscription delays the shutdown.
 ///
 /// # Send only the newest message
 /// This task throttles a busy topic by forwarding only its newest broadcast every 2 seconds. Spawn it on each node. It
@@ -52,7 +66,10 @@ const MAX_BYTES: usize = 16 << 20;
 ///     let mut newest = None;
 ///     loop {
 ///         tokio::select! {
-///             price = feed.recv() => newest = price.ok(),
+///             price = feed.recv() => match price {
+///                 Some(price) => newest = price.ok(),
+///                 None => return,
+///             },
 ///             _ = timer.tick() => if let Some(price) = newest.take() {
 ///                 let payload = price.payload().clone();
 ///                 let _ = endpoint.local_broadcast("prices", price.event(), payload);
@@ -92,28 +109,15 @@ impl Subscription {
         &self.topic
     }
 
-    /// Waits for the next broadcast.
+    /// Waits for the next broadcast. Returns `None` once the server has [shut down](Self#shutdown) and the buffer is
+    /// empty.
     ///
     /// Broadcasts from one sender arrive in order. This method is cancel-safe.
     ///
     /// # Errors
     /// Returns [`Lagged`] if broadcasts were dropped. The next call returns the oldest remaining broadcast.
-    pub async fn recv(&mut self) -> Result<Broadcast, Lagged> {
-        poll_fn(|cx| self.poll_recv(cx)).await
-    }
-
-    /// Polls for the next broadcast. See [`recv`](Self::recv).
-    ///
-    /// To turn a subscription into an endless stream, call this from `futures::stream::poll_fn`.
-    pub fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Result<Broadcast, Lagged>> {
-        self.queue.with(|waiting| match waiting.pop() {
-            Some(next) => Poll::Ready(next),
-            None => {
-                waiting.waker = Some(cx.waker().clone());
-                note_endless_wait();
-                Poll::Pending
-            }
-        })
+    pub async fn recv(&mut self) -> Option<Result<Broadcast, Lagged>> {
+        self.next().await
     }
 
     /// Returns the next broadcast if one is available, without waiting.
@@ -122,6 +126,21 @@ impl Subscription {
     /// Returns the same errors as [`recv`](Self::recv).
     pub fn try_recv(&mut self) -> Result<Option<Broadcast>, Lagged> {
         self.queue.with(QueuedBroadcasts::pop).transpose()
+    }
+}
+
+impl Stream for Subscription {
+    type Item = Result<Broadcast, Lagged>;
+
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.queue.with(|waiting| match waiting.pop() {
+            Some(next) => Poll::Ready(Some(next)),
+            None if waiting.has_ended => Poll::Ready(None),
+            None => {
+                waiting.waker = Some(cx.waker().clone());
+                Poll::Pending
+            }
+        })
     }
 }
 
@@ -154,6 +173,8 @@ struct QueuedBroadcasts {
     bytes: usize,
     lost: u64,
     waker: Option<Waker>,
+    /// An ended queue takes no more broadcasts. Otherwise, a busy topic could keep a slow task reading forever.
+    has_ended: bool,
 }
 
 impl SubscriptionQueue {
@@ -162,8 +183,16 @@ impl SubscriptionQueue {
     }
 
     fn push(&self, broadcast: &Broadcast) {
+        self.change_and_wake(|waiting| waiting.push(broadcast.clone()));
+    }
+
+    fn end(&self) {
+        self.change_and_wake(|waiting| waiting.has_ended = true);
+    }
+
+    fn change_and_wake(&self, change: impl FnOnce(&mut QueuedBroadcasts)) {
         let waker = self.with(|waiting| {
-            waiting.push(broadcast.clone());
+            change(waiting);
             waiting.waker.take()
         });
         if let Some(waker) = waker {
@@ -174,6 +203,9 @@ impl SubscriptionQueue {
 
 impl QueuedBroadcasts {
     fn push(&mut self, broadcast: Broadcast) {
+        if self.has_ended {
+            return;
+        }
         self.bytes += broadcast.len();
         self.broadcasts.push_back(broadcast);
         while self.broadcasts.len() > MAX_MESSAGES || (self.bytes > MAX_BYTES && self.broadcasts.len() > 1) {
@@ -208,6 +240,8 @@ struct SubscriptionTable {
     /// The broker, at which the node has one subscription for each of `topics`. The reference is weak to avoid a cycle:
     /// the broker delivers to this table.
     broker: Option<Weak<dyn TopicBroker>>,
+    /// Whether the server has shut down, so that new subscriptions end at once.
+    has_ended: bool,
 }
 
 impl SubscriptionTable {
@@ -228,10 +262,24 @@ impl Subscribers {
         table.broker = Some(Arc::downgrade(broker));
     }
 
+    /// Returns a task that ends all subscriptions once `workers` have closed their connections. It also ends them if
+    /// it is dropped, which happens when its worker stops without a shutdown.
+    pub(crate) fn end_at_shutdown(self: &Arc<Self>, workers: Workers) -> impl Future<Output = ()> + use<> {
+        let ending = EndOnDrop(self.clone());
+        async move {
+            workers.closed().await;
+            drop(ending);
+        }
+    }
+
     fn insert(&self, topic: &Topic, queue: Arc<SubscriptionQueue>) -> u64 {
         let mut table = self.table.write();
         table.ids += 1;
         let id = table.ids;
+        if table.has_ended {
+            queue.end();
+            return id;
+        }
         if let Some(broker) = table.broker()
             && !table.topics.contains_key(topic)
         {
@@ -278,6 +326,19 @@ impl Subscribers {
     pub(crate) fn counts(&self) -> Vec<(Topic, usize)> {
         let table = self.table.read();
         table.topics.iter().map(|(topic, queues)| (topic.clone(), queues.len())).collect()
+    }
+}
+
+/// Ends all current and later subscriptions when it is dropped.
+struct EndOnDrop(Arc<Subscribers>);
+
+impl Drop for EndOnDrop {
+    fn drop(&mut self) {
+        let mut table = self.0.table.write();
+        table.has_ended = true;
+        for queue in table.topics.values().flat_map(BTreeMap::values) {
+            queue.end();
+        }
     }
 }
 

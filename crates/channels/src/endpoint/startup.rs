@@ -43,6 +43,10 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// never reach `app`, so its tower layers don't see them. If your layers need to see those requests, run your own
     /// axum server and use [`attach`](Self::attach).
     ///
+    /// axum routes can extract `axum::extract::ConnectInfo<SocketAddr>`, which holds the same address as
+    /// [`ConnectInfo::peer_addr`](crate::ConnectInfo::peer_addr). On a Unix socket, that extractor fails unless a
+    /// trusted proxy reports the address.
+    ///
     /// # Errors
     /// Returns an error if the address is in use, the secret is too short, a path can't be mounted, the adapter can't
     /// start, or the program was built with `panic = "abort"`.

@@ -9,7 +9,6 @@ const MAX_BYTES: usize = 4096;
 pub fn envelope(data: &[u8]) {
     let Ok(envelope) = Envelope::decode(data, MAX_BYTES) else { return };
     let (origin, topic, event) = (envelope.origin(), envelope.topic(), envelope.event());
-    envelope.payload().require_object().expect("what is delivered can be sent");
     let bytes =
         Envelope::encode(origin, topic, event, envelope.payload().borrow(), MAX_BYTES).expect("it was no longer");
     // Encoding removes the white space around JSON, and changes nothing else.

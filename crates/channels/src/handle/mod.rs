@@ -237,8 +237,8 @@ impl EndpointHandle {
     /// # let endpoint = Endpoint::new(Config::new()).handle();
     /// endpoint.broadcast("orders:7", "paid", json!({ "cents": 1250 }))?;
     ///
-    /// let not_an_object = endpoint.broadcast("orders:7", "paid", 1250);
-    /// assert!(matches!(not_an_object, Err(BroadcastError::Payload(_))));
+    /// let reserved = endpoint.broadcast("orders:7", "phx_close", json!({}));
+    /// assert!(matches!(reserved, Err(BroadcastError::Reserved(_))));
     /// # Ok::<_, Box<dyn std::error::Error>>(())
     /// ```
     ///
@@ -251,7 +251,7 @@ impl EndpointHandle {
     /// After that, they [fail](BroadcastError::ShuttingDown).
     ///
     /// # Errors
-    /// Returns an error if the event name is [reserved](BroadcastError::Reserved), the payload isn't an object, or the
+    /// Returns an error if the event name is [reserved](BroadcastError::Reserved), the payload can't be serialized, or the
     /// message is too large for the adapter. In these cases, nobody receives the broadcast. Any other
     /// [`BroadcastError`] means that at least some subscribers didn't receive it.
     pub fn broadcast(
@@ -369,7 +369,7 @@ impl EndpointHandle {
         self.pubsub().direct_broadcast(node, &topic.into(), event, payload)
     }
 
-    /// Subscribes to the broadcasts in `topic` until the returned [`Subscription`] is dropped.
+    /// Subscribes to the broadcasts in `topic` until the returned [`Subscription`] is dropped or the server shuts down.
     ///
     /// ```
     /// # use serde_json::json;
@@ -379,7 +379,7 @@ impl EndpointHandle {
     /// # let endpoint = Endpoint::new(Config::new()).handle();
     /// let mut orders = endpoint.subscribe("orders:7");
     /// endpoint.broadcast("orders:7", "paid", json!({}))?;
-    /// assert_eq!(orders.recv().await?.event(), "paid");
+    /// assert_eq!(orders.recv().await.unwrap()?.event(), "paid");
     /// # Ok(())
     /// # }
     /// ```

@@ -117,7 +117,7 @@ impl<S: Socket> Opener for SseOpener<S> {
             {
                 params.set("token", bearer.clone());
             }
-            let token = if self.mount.0.options.auth_token { bearer } else { None };
+            let token = if self.mount.0.options.accepts_auth_token() { bearer } else { None };
             match self.mount.accept(request, &params, self.serializer, token).await {
                 Ok(handler) => {
                     Ok(AcceptedHandler { handler, options: self.options.clone(), hooks: None, serializer: None })

@@ -36,22 +36,28 @@ pub(crate) struct SubprotocolChoice {
 /// invalid. Phoenix answers an invalid token with 500, although it is the client's mistake.
 pub(crate) fn agree(headers: &mut HeaderMap, options: &MountOptions) -> Result<SubprotocolChoice, StatusCode> {
     let mut agreed = SubprotocolChoice::default();
-    if options.auth_token {
+    let offers_token = offers(headers).any(is_token);
+    if options.accepts_auth_token() {
         agreed.auth_token = take_token(headers)?;
-    } else if offers(headers).any(is_token) {
+    } else if offers_token {
         warn_throttled!(transport = "websocket", "{OPTION_IS_OFF}");
     }
     if agreed.auth_token.is_none() && headers.contains_key(TOKEN_HEADER) {
         warn_throttled!("ignoring an auth token: expected it as a subprotocol of the WebSocket, got {TOKEN_HEADER}");
     }
-    if !options.auth_token && options.subprotocols.is_none() {
+    let lists_phoenix = options.auth_token == Some(true);
+    if !lists_phoenix && options.subprotocols.is_none() {
+        // This mount rejects no offer. But a browser drops the connection unless the server selects a subprotocol.
+        if options.accepts_auth_token() && offers_token && offers(headers).any(|offered| offered == PHOENIX) {
+            agreed.subprotocol = Some(PHOENIX.to_owned());
+        }
         return Ok(agreed);
     }
     if !headers.contains_key(SEC_WEBSOCKET_PROTOCOL) {
         return Ok(agreed);
     }
 
-    let for_tokens = options.auth_token.then_some(PHOENIX);
+    let for_tokens = lists_phoenix.then_some(PHOENIX);
     let configured = options.subprotocols.as_deref().unwrap_or_default();
     let mut ours = for_tokens.into_iter().chain(configured.iter().map(String::as_str));
     let chosen = ours.find(|ours| offers(headers).any(|offered| offered == *ours));
@@ -76,7 +82,7 @@ fn take_token(headers: &mut HeaderMap) -> Result<Option<String>, StatusCode> {
     }
     let [token] = tokens[..] else { return Ok(None) };
     let Some(token) = decode(&token[TOKEN_PREFIX.len()..]) else {
-        tracing::warn!("a client's token is not text in base64");
+        warn_throttled!("a client's token is not text in base64");
         return Err(StatusCode::BAD_REQUEST);
     };
     forget_tokens(headers);
@@ -121,7 +127,7 @@ pub(crate) fn take_header_token(headers: &mut HeaderMap, options: &MountOptions)
         }
         return None;
     };
-    if !options.auth_token {
+    if !options.accepts_auth_token() {
         warn_throttled!(transport = "longpoll", "{OPTION_IS_OFF}");
         return None;
     }
@@ -211,9 +217,11 @@ mod tests {
 
     #[test]
     fn long_poll_clients_send_the_token_in_a_header_field() {
-        for (options, expected) in
-            [(MountOptions::new().with_auth_token(true), Some("tok>?~")), (MountOptions::new(), None)]
-        {
+        for (options, expected) in [
+            (MountOptions::new(), Some("tok>?~")),
+            (MountOptions::new().with_auth_token(false), None),
+            (MountOptions::new().with_subprotocols(["mqtt"]), None),
+        ] {
             let mut headers = HeaderMap::new();
             headers.insert(TOKEN_HEADER, HeaderValue::from_static("tok>?~"));
             assert_eq!(take_header_token(&mut headers, &options).as_deref(), expected);
@@ -224,7 +232,23 @@ mod tests {
     #[test]
     fn ch_c19_off_no_subprotocol_is_selected() {
         let offer = "phoenix, base64url.bearer.phx.!";
-        check(&MountOptions::new(), &[offer], Ok((None, None)), Some(offer));
+        check(&MountOptions::new().with_auth_token(false), &[offer], Ok((None, None)), Some(offer));
+    }
+
+    #[test]
+    fn by_default_only_an_offered_token_selects_a_subprotocol() {
+        let options = MountOptions::new();
+        let offer = "phoenix, base64url.bearer.phx.dG9r";
+        check(&options, &[offer], Ok((Some("phoenix"), Some("tok"))), Some("phoenix"));
+        check(&options, &["mqtt, base64url.bearer.phx.dG9r"], Ok((None, Some("tok"))), Some("mqtt"));
+        for other in ["phoenix", "mqtt", "mqtt, phoenix"] {
+            check(&options, &[other], Ok((None, None)), Some(other));
+        }
+        check(&options, &[], Ok((None, None)), None);
+
+        let options = options.with_subprotocols(["mqtt"]);
+        check(&options, &[offer], Err(403), Some(offer));
+        check(&options, &[offer, "mqtt"], Ok((Some("mqtt"), None)), Some(offer));
     }
 
     #[test]

@@ -19,7 +19,6 @@
 //!         cx.join_presence(cx.socket().user_id, json!({ "status": "online" })).await?;
 //!         Ok(Self.into())
 //!     }
-//! #   async fn handle_in(&mut self, _: RawEvent, _: &mut Context<Self>) -> Outcome { Outcome::NoReply }
 //! }
 //! ```
 //!

@@ -92,9 +92,10 @@ impl Presences {
     /// Some third-party Phoenix clients can't read a list with extra fields. JavaPhoenixClient gets stuck in a
     /// reconnect loop, and SwiftPhoenixClient ignores the list.
     ///
+    /// If a value can't be serialized, the server logs an error, and that entry doesn't get the field.
+    ///
     /// # Panics
-    /// Panics if `name` is `metas`, or if a value can't be serialized. If this happens in `fetch`, clients receive none
-    /// of the data that `fetch` added.
+    /// Panics if `name` is `metas`. If this happens in `fetch`, clients receive none of the data that `fetch` added.
     #[track_caller]
     pub fn add<T: Serialize>(&mut self, name: &str, mut value: impl FnMut(&Listed) -> Option<T>) {
         assert_ne!(name, METAS, "the metas of a presence are what was tracked");
@@ -111,7 +112,10 @@ impl Presences {
                 Ok(value) => {
                     listed.added.get_or_insert_default().insert(name.to_owned(), value);
                 }
-                Err(error) => panic!("{name:?} of {:?} cannot be serialized: {error}", listed.key),
+                Err(error) => {
+                    let error = error.to_string();
+                    wingbeat_base::error_throttled!(name, error, "a field of a presence cannot be serialized");
+                }
             }
         }
     }

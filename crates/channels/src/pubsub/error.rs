@@ -9,7 +9,7 @@ use crate::cluster::{AdapterError, TooLarge};
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum BroadcastError {
-    /// The payload can't be serialized, or is neither a JSON object nor bytes. Nobody received the broadcast.
+    /// The payload can't be serialized. Nobody received the broadcast.
     #[error(transparent)]
     Payload(#[from] EncodeError),
     /// The event name is reserved by the protocol. Nobody received the broadcast.

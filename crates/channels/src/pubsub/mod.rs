@@ -172,6 +172,7 @@ impl PubSub {
     pub(crate) fn start(&self, workers: &Workers) {
         let histories = self.histories();
         if self.local.start(workers, histories.map(|histories| &**histories.feed())) {
+            post::task(workers, post::first(workers), self.local.subscribers.end_at_shutdown(workers.clone()));
             if let Some(histories) = histories {
                 histories.start(workers);
             }

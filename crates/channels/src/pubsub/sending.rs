@@ -248,12 +248,6 @@ pub(crate) fn sendable(event: &str, payload: impl IntoPayload) -> Result<Payload
     let reserved = RESERVED.into_iter().find(|reserved| *reserved == event);
     match reserved.or_else(|| Subsystem::of(event).map(Subsystem::event)) {
         Some(reserved) => Err(BroadcastError::Reserved(reserved)),
-        None => Ok(object(payload)?),
+        None => Ok(payload.into_payload().map_err(EncodeError::from)?),
     }
-}
-
-fn object(payload: impl IntoPayload) -> Result<Payload, EncodeError> {
-    let payload = payload.into_payload()?;
-    payload.require_object()?;
-    Ok(payload)
 }

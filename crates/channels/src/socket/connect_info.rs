@@ -24,7 +24,7 @@ use crate::token::Tokens;
 /// ```
 /// # use wingbeat_channels::*;
 /// # fn example(cx: &ConnectInfo<()>) -> Result<(), Box<dyn std::error::Error>> {
-/// // In `Socket::connect`, on a mount with `with_auth_token(true)`:
+/// // In `Socket::connect`:
 /// let user_id: u64 = cx.tokens().verify("user socket", cx.auth_token())?;
 /// println!("user {user_id} connects from {:?}", cx.peer_addr());
 /// # Ok(())
@@ -152,7 +152,8 @@ impl<A> ConnectInfo<A> {
 
     /// Returns the token that the client sent outside the URL. You must verify it yourself.
     ///
-    /// This requires [`MountOptions::with_auth_token`](crate::MountOptions::with_auth_token).
+    /// If the mount has its own subprotocols, this requires
+    /// [`MountOptions::with_auth_token`](crate::MountOptions::with_auth_token).
     pub fn auth_token(&self) -> Option<&str> {
         self.auth_token.as_deref()
     }

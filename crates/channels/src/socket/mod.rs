@@ -42,7 +42,6 @@ use crate::refusal::Refusal;
 /// #     async fn join(_: &Topic, _: Payload, _: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
 /// #         Ok(Self.into())
 /// #     }
-/// #     async fn handle_in(&mut self, _: RawEvent, _: &mut Context<Self>) -> Outcome { Outcome::NoReply }
 /// # }
 /// use wingbeat_channels::token::VerifyOptions;
 ///

@@ -31,7 +31,6 @@ type ErrorHandler = Arc<dyn Fn(&Refusal) -> http::Response<Bytes> + Send + Sync>
 /// # fn example<UserSocket: Socket<State = ()>>() {
 /// let options = MountOptions::new()
 ///     .with_check_origin(CheckOrigin::Host("app.example.com".into()))
-///     .with_auth_token(true)
 ///     .with_max_frame_size(64 * 1024);
 /// let endpoint = Endpoint::new(Config::new()).socket_with::<UserSocket>("/socket", options);
 /// # }
@@ -56,7 +55,8 @@ pub struct MountOptions {
     pub(crate) serializers: Vec<(Arc<dyn Serializer>, String)>,
     pub(crate) check_origin: CheckOrigin,
     pub(crate) check_csrf: bool,
-    pub(crate) auth_token: bool,
+    /// `None` unless the application has set it. See [`accepts_auth_token`](Self::accepts_auth_token).
+    pub(crate) auth_token: Option<bool>,
     pub(crate) subprotocols: Option<Vec<String>>,
     /// How long a client can stay silent before the server closes the connection with code 1002.
     ///
@@ -179,7 +179,7 @@ impl Default for MountOptions {
             serializers: vec![(Arc::new(V1Json), "~> 1.0.0".into()), (Arc::new(V2Json), "~> 2.0.0".into())],
             check_origin: CheckOrigin::SameHost,
             check_csrf: true,
-            auth_token: false,
+            auth_token: None,
             subprotocols: None,
             timeout: Some(DEFAULT_TIMEOUT),
             max_frame_size: 10_000_000,
@@ -264,14 +264,20 @@ impl MountOptions {
 
     /// Sets whether clients can send a token as a subprotocol, as the `authToken` option of phoenix.js does.
     ///
-    /// Default: `false`, in which case the server ignores such a token and logs a warning. If enabled, the server
-    /// selects the `phoenix` subprotocol, and [`ConnectInfo::auth_token`](crate::ConnectInfo::auth_token) returns the
-    /// token.
+    /// By default, the server accepts such a token unless you set [subprotocols](Self::with_subprotocols). If a client
+    /// offers a token, the server selects the `phoenix` subprotocol, and
+    /// [`ConnectInfo::auth_token`](crate::ConnectInfo::auth_token) returns the token. This keeps the token out of the
+    /// URL, and so out of logs.
     ///
-    /// This is useful because browsers can't set headers on a WebSocket, and a token in the URL ends up in logs.
+    /// Pass `true` to accept tokens alongside your own subprotocols. This adds `phoenix` to the front of the supported
+    /// ones, even for clients without a token. With `false`, the server ignores tokens and logs a warning.
     #[must_use]
     pub fn with_auth_token(self, auth_token: bool) -> Self {
-        Self { auth_token, ..self }
+        Self { auth_token: Some(auth_token), ..self }
+    }
+
+    pub(crate) fn accepts_auth_token(&self) -> bool {
+        self.auth_token.unwrap_or(self.subprotocols.is_none())
     }
 
     /// Sets the supported subprotocols, in order of preference.
@@ -460,13 +466,12 @@ impl MountOptions {
         Self { tells_refusals, ..self }
     }
 
-    /// Sets whether the server sends an `error` reply when a channel can't parse a push.
+    /// Sets whether the `error` reply to a push that a channel can't parse includes serde's details.
     ///
-    /// Default: `false`, in which case such a push closes the channel with `phx_error`, as in Phoenix.
+    /// Default: `false`, in which case the reply contains only a `reason` ("invalid payload" or "unknown event").
     ///
-    /// The reply contains a `reason` ("invalid payload" or "unknown event"), a `field` such as `card.text`, and a
-    /// `message`. With this option, a rejection that comes from a [`PayloadError`](crate::PayloadError) also names the
-    /// field, for example after `payload.parse()?` in `join`.
+    /// With this option, the reply also contains a `field` such as `card.text`, and a `message`. So does a rejection
+    /// that comes from a [`PayloadError`](crate::PayloadError), for example after `payload.parse()?` in `join`.
     ///
     /// If you implement `Deserialize` yourself, your error text is exposed to clients in `message`. For errors inside
     /// flattened, untagged or internally tagged types, the path in `field` may be incomplete or missing.

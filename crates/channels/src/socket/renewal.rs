@@ -88,7 +88,7 @@ impl<S: Socket> Renewal<S> {
             head,
             peer_addr: kept.peer_addr,
             path_params: PathParams::new(),
-            auth_token: if mounted.options.auth_token { auth_token } else { None },
+            auth_token: if mounted.options.accepts_auth_token() { auth_token } else { None },
             session: None,
             values: mounted.options.values.clone(),
             login_time: LoginTime::now(),

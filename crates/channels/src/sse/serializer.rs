@@ -58,7 +58,6 @@ impl Serializer for OneLineJson {
         let start = output.len();
         match *outgoing {
             Outgoing::Push { topic, event, payload, .. } | Outgoing::Broadcast { topic, event, payload } => {
-                payload.require_object()?;
                 write_event(topic, event, payload, position, output);
             }
             Outgoing::Reply { ref message_ref, topic, status, payload, .. } => {

@@ -194,7 +194,7 @@ fn random() -> u32 {
 
 async fn next(subscription: &mut Subscription, who: &str) -> Broadcast {
     let expected = format!("a broadcast on node {who}");
-    expect_ok(&expected, in_time(&expected, subscription.recv()).await)
+    expect_ok(&expected, in_time(&expected, subscription.recv()).await.expect("the node is running"))
 }
 
 /// Waits for the next broadcast, and returns the number `n` in its payload.

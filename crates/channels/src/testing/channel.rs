@@ -149,7 +149,7 @@ impl TestChannel {
     /// [`assert_broadcast!`](crate::assert_broadcast) does not see it.
     ///
     /// # Panics
-    /// Panics if the payload is neither a JSON object nor bytes.
+    /// Panics if the payload cannot be serialized, or if the event is reserved.
     #[track_caller]
     pub fn broadcast_from(&self, event: &str, payload: impl IntoPayload) {
         let kit = &self.client.kit;

@@ -86,8 +86,7 @@ impl Connecting {
 
     /// Sends `token` in the same way as the `authToken` option of the `phoenix` npm package.
     ///
-    /// [`Socket::connect`](crate::Socket::connect) receives it if the mount has enabled
-    /// [`with_auth_token`](crate::MountOptions::with_auth_token).
+    /// [`Socket::connect`](crate::Socket::connect) reads it with [`ConnectInfo::auth_token`](crate::ConnectInfo::auth_token).
     pub fn auth_token(self, token: &str) -> Self {
         self.header("sec-websocket-protocol", &offer_token(token))
     }

@@ -37,7 +37,6 @@ const WITHIN: Duration = Duration::from_secs(5);
 /// #         cx.join_presence("alice", json!({ "status": "online" })).await?;
 /// #         Ok(Self.into())
 /// #     }
-/// #     async fn handle_in(&mut self, _: RawEvent, _: &mut Context<Self>) -> Outcome { Outcome::NoReply }
 /// # }
 /// # async fn test() {
 /// let socket = connect::<UserSocket>(json!({})).await.expect("let in");

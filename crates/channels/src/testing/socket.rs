@@ -21,7 +21,6 @@ use super::frame::{self, ServerMessage};
 use super::types::TypeCheck;
 use super::{heartbeats, query};
 use crate::access::renewal::RECONNECT_REASON;
-use crate::payload::payload_or_panic;
 
 /// How long [`TestSocket::close`] waits for the channels to end.
 const CLOSE: Duration = Duration::from_secs(5);
@@ -249,7 +248,8 @@ impl TestSocketState {
         if let Some(types) = &self.types {
             types.note_sent(&message_ref, event);
         }
-        let message = frame::write(join_ref, &message_ref, topic.as_str(), event, &payload_or_panic(from));
+        let payload = from.into_payload().expect("the payload cannot be serialized");
+        let message = frame::write(join_ref, &message_ref, topic.as_str(), event, &payload);
         if let Err(error) = self.client.send(message.as_message()) {
             panic!("{event:?} on {topic} cannot be sent: {error}; {}", self.describe_end());
         }

@@ -117,16 +117,10 @@ fn payloads(schemas: &mut Schemas, of: RustType, route: &str) -> Result<ShapeFie
     Ok(payloads)
 }
 
-/// As [`payloads`], for the events that the server sends. Fails if a payload is not a JSON object, because the server
-/// can send only objects.
+/// As [`payloads`], for the events that the server sends, which always have a payload.
 fn sent_payloads(schemas: &mut Schemas, of: RustType, route: &str) -> Result<ShapeFields, TypesFault> {
     let mut payloads = payloads(schemas, of, route)?;
-    let definitions = schemas.definitions();
-    for (event, payload) in &mut payloads {
-        let alternatives = payload.shape.alternatives(&definitions);
-        if !alternatives.iter().all(|shape| matches!(shape, Shape::Object(..) | Shape::Any)) {
-            return Err(TypesFault::NoObject { route: route.to_owned(), of: of.name, event: event.clone() });
-        }
+    for (_, payload) in &mut payloads {
         payload.is_optional = false;
     }
     Ok(payloads)

@@ -16,10 +16,6 @@ pub(super) enum TypesFault {
         "route {route}: expected an enum with #[serde(tag = \"event\", content = \"payload\")] for its events, got {of}"
     )]
     NoEvents { route: String, of: &'static str },
-    #[error(
-        "route {route}: the payload of the event {event:?} of {of} must be a JSON object; give the variant named fields"
-    )]
-    NoObject { route: String, of: &'static str, event: String },
     #[error("route {route}: a reply is declared for {event:?}, expected one of the events of with_pushes: {known:?}")]
     NoPush { route: String, event: String, known: Vec<String> },
     #[error("{} exists and has no generated types; delete it or choose another file", .0.display())]

@@ -52,7 +52,7 @@ fn a_message_from_the_shared_log_does_not_overtake_an_earlier_broadcast() {
     let (mut client, mut read_from_log) = (member(&server), server.handle.subscribe("chat:1"));
     let mut say = |number| {
         server.say(number);
-        block_on(read_from_log.recv()).expect("the subscription keeps up");
+        block_on(read_from_log.recv()).expect("not ended").expect("the subscription keeps up");
     };
     while_busy(&server, || {
         // Send two messages: once the node has read the second from the shared log, it has notified the worker of the

@@ -35,7 +35,7 @@ fn flood(nodes: &[&TestServer], mebibytes: usize) {
             let payload = Payload::Binary(vec![0; 256 << 10].into());
             nodes[0].handle.broadcast_confirmed("chat:busy", "said", payload).await.expect("a confirmation");
             for subscription in &mut subscriptions {
-                subscription.recv().await.expect("no lag");
+                subscription.recv().await.expect("not ended").expect("no lag");
             }
         }
     });

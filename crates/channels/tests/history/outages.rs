@@ -159,7 +159,7 @@ fn the_first_messages_of_a_log_that_was_empty_reach_subscribers() {
     eventually("the node has tried for a while", || !server.handle.is_broker_available());
     assert!(!server.handle.is_ready());
     broker.change(|state| state.is_full = false);
-    assert_eq!(block_on(subscription.recv()).expect("no lag").event(), "said");
+    assert_eq!(block_on(subscription.recv()).expect("not ended").expect("no lag").event(), "said");
 }
 
 #[tokio::test(start_paused = true)]

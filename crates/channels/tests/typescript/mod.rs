@@ -208,7 +208,6 @@ fn a_wrong_declaration_is_an_error() {
     for (written, expected) in [
         (typescript::write::<Declared<Untagged>>(&path), tags),
         (typescript::write::<Declared<WithoutContent>>(&path), tags),
-        (typescript::write::<Declared<Text>>(&path), "Text must be a JSON object"),
         (
             typescript::write::<Declared<Capital>>(&path),
             "for \"say\", expected one of the events of with_pushes: [\"Say\"]",
@@ -218,4 +217,6 @@ fn a_wrong_declaration_is_an_error() {
         assert!(error.contains(expected), "{error}");
     }
     assert!(!path.exists());
+    typescript::write::<Declared<Text>>(&path).expect("an event may carry any JSON");
+    assert!(std::fs::read_to_string(&path).unwrap().contains("say: string"));
 }

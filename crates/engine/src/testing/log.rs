@@ -121,7 +121,11 @@ pub async fn histories_outlive_their_nodes<A: Adapter>(connect: impl Fn() -> A) 
         sent.await.expect("a confirmation");
         if topic == "log:busy" {
             for subscription in subscriptions.iter_mut() {
-                timeout(TIMEOUT, subscription.recv()).await.expect("a message in time").expect("no lag");
+                timeout(TIMEOUT, subscription.recv())
+                    .await
+                    .expect("a message in time")
+                    .expect("not ended")
+                    .expect("no lag");
             }
         }
     };

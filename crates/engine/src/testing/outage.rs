@@ -15,7 +15,8 @@ fn broadcast(handle: &EndpointHandle, n: u32) -> Result<(), BroadcastError> {
 }
 
 pub(super) async fn recv(subscription: &mut Subscription) -> u64 {
-    let broadcast = timeout(TIMEOUT, subscription.recv()).await.expect("a broadcast in time").expect("no lag");
+    let broadcast =
+        timeout(TIMEOUT, subscription.recv()).await.expect("a broadcast in time").expect("not ended").expect("no lag");
     let payload: serde_json::Value = broadcast.payload().parse().expect("JSON");
     payload["n"].as_u64().expect("a number")
 }

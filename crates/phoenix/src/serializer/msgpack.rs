@@ -77,9 +77,6 @@ impl Serializer for Msgpack {
     }
 
     fn encode_at(&self, outgoing: &Outgoing<'_>, position: &Ref<'_>, output: &mut Vec<u8>) -> Result<(), EncodeError> {
-        if let Outgoing::Push { payload, .. } | Outgoing::Broadcast { payload, .. } = outgoing {
-            payload.require_object()?;
-        }
         let plain = |output: &mut Vec<u8>| write::<false>(outgoing, position, output);
         append(output, plain, |output| write::<true>(outgoing, position, output))
     }
@@ -459,12 +456,11 @@ mod tests {
         for (depth, fits) in [(MAX_DEPTH, true), (MAX_DEPTH + 1, false), (1_000_000, false)] {
             assert_eq!(payload(&[&b"\x91".repeat(depth)[..], b"\xc0"].concat()).is_ok(), fits, "{depth}");
         }
-        // The payload of a broadcast must be an object, so the nested arrays are inside one.
         for (depth, fits) in [(MAX_DEPTH - 2, true), (MAX_DEPTH - 1, false), (1_000_000, false)] {
             let payload = raw(&alloc::format!("{{\"a\":{}{}}}", "[".repeat(depth), "]".repeat(depth)));
             assert_eq!(broadcast(&payload).is_ok(), fits, "{depth}");
         }
-        assert!(matches!(broadcast(&json!([1]).into_payload().unwrap()), Err(EncodeError::NotAnObject(_))));
+        assert!(broadcast(&json!([1]).into_payload().unwrap()).is_ok());
     }
 
     #[test]

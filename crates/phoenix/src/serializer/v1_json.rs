@@ -15,8 +15,6 @@ use crate::reference::Ref;
 /// The serializer for protocol version 1, which encodes messages as JSON objects.
 ///
 /// This version has no binary payloads. As in Phoenix, a binary frame from a client is parsed as JSON.
-///
-/// The payload of a push or broadcast may be any JSON, not only an object.
 #[derive(Clone, Copy, Debug)]
 pub struct V1Json;
 

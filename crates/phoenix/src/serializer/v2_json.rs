@@ -49,7 +49,6 @@ impl Serializer for V2Json {
                     Payload::Binary(bytes) => return v2_binary::encode_push(output, join_ref, topic, event, bytes),
                     Payload::Json(json) => json.get(),
                 };
-                payload.require_object()?;
                 write_head(output, join_ref, &null, &Name::from(*topic), OutgoingEvent::Any(event));
                 output.extend_from_slice(json.as_bytes());
             }
@@ -58,7 +57,6 @@ impl Serializer for V2Json {
                     Payload::Binary(bytes) => return v2_binary::encode_broadcast(output, topic, event, bytes),
                     Payload::Json(json) => json.get(),
                 };
-                payload.require_object()?;
                 write_head(output, &null, position, &Name::from(*topic), OutgoingEvent::Any(event));
                 output.extend_from_slice(json.as_bytes());
             }
@@ -327,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn ch_m13_m14_replies_carry_any_json_pushes_only_objects() {
+    fn ch_m13_m14_replies_and_pushes_carry_any_json() {
         let list = json!([1]).into_payload().unwrap();
         let topic = Name::from("t");
         let reply = Outgoing::Reply {
@@ -338,9 +336,7 @@ mod tests {
             payload: Some(&list),
         };
         assert_eq!(encode(&reply), r#"[null,null,"t","phx_reply",{"response":[1],"status":"maybe"}]"#);
-        let mut output = Vec::new();
         let push = Outgoing::Push { join_ref: Ref::NULL, topic: "t", event: "e", payload: &list };
-        assert!(V2Json.encode(&push, &mut output).is_err());
-        assert!(output.is_empty(), "an error appends nothing");
+        assert_eq!(encode(&push), r#"[null,null,"t","e",[1]]"#);
     }
 }

@@ -35,8 +35,8 @@ use format::StructFields;
 /// - The broadcast's `topic` field differs from the PubSub topic it arrived on.
 ///
 /// # Payloads to Phoenix
-/// A broadcast from this node reaches only Wingbeat's clients if it contains a float beyond 1.8e308, or if it's binary
-/// and its topic or event is longer than 255 bytes.
+/// A broadcast from this node reaches only Wingbeat's clients if its payload is JSON other than an object, if it contains
+/// a float beyond 1.8e308, or if it's binary and its topic or event is longer than 255 bytes.
 ///
 /// The node repairs JSON that would crash Phoenix. It keeps only the last of any duplicate keys, and replaces an
 /// unpaired UTF-16 surrogate with U+FFFD.

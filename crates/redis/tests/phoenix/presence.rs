@@ -68,7 +68,7 @@ impl Node {
     }
 
     async fn next_diff(&mut self) -> Value {
-        timeout(PATIENCE, self.diffs.recv()).await.expect("a diff in time").expect("the endpoint runs")
+        timeout(PATIENCE, self.diffs.recv()).await.expect("a diff in time").expect("the endpoint runs").expect("no lag")
     }
 }
 
@@ -157,7 +157,7 @@ async fn an_unknown_message_ends_presence_with_a_goodbye_and_broadcasts_continue
 
     let mut subscription = ours.handle.subscribe("room:1");
     theirs.handle.broadcast("room:1", "said", json!({})).unwrap();
-    timeout(PATIENCE, subscription.recv()).await.unwrap().unwrap();
+    timeout(PATIENCE, subscription.recv()).await.unwrap().unwrap().unwrap();
 }
 
 #[tokio::test]

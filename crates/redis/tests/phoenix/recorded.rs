@@ -157,7 +157,7 @@ async fn a_broadcast_without_receivers_is_not_converted() {
     let mut subscription = app.handle.subscribe("jobs");
     wire.publish(&broadcast("live:1", "e", Term::structure("Elixir.MyApp.Post", [])));
     wire.publish(&broadcast("jobs", "done", empty()));
-    assert_eq!(subscription.recv().await.unwrap().event(), "done");
+    assert_eq!(subscription.recv().await.unwrap().unwrap().event(), "done");
     assert_eq!(app.handle.stats().phoenix_dropped, 0);
 }
 

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use tokio::sync::oneshot;
 use wingbeat_channels::hooks::{ForwardedOutcome, Recipient};
 use wingbeat_channels::{Outcome, Payload, Topic};
+use wingbeat_phoenix::PayloadError;
 use wingbeat_transport::hooks::timeout;
 
 use super::RoomCluster;
@@ -20,7 +21,7 @@ use super::message::WireMessage;
 use super::wire::SessionId;
 use crate::call::serialize;
 use crate::instance::RoomKind;
-use crate::membership::{as_task, not_serializable, settle};
+use crate::membership::{as_task, settle};
 use crate::node::NodeRooms;
 use crate::refused::warn_of_dropped_request;
 use crate::request::RoomAnswer;
@@ -61,9 +62,12 @@ impl RemoteMember {
     }
 
     /// Sends a call to the owner now. The result gives its outcome, and the timeout begins at its first poll.
-    pub(crate) fn send<R: Room>(self: &Arc<Self>, call: &R::In, order: CallOrder) -> ForwardedOutcome {
-        let payload = serialize(call).unwrap_or_else(|error| not_serializable(&error));
-        self.send_payload(&payload, order)
+    pub(crate) fn send<R: Room>(
+        self: &Arc<Self>,
+        call: &R::In,
+        order: CallOrder,
+    ) -> Result<ForwardedOutcome, PayloadError> {
+        Ok(self.send_payload(&serialize(call)?, order))
     }
 
     fn send_payload(self: &Arc<Self>, payload: &Payload, order: CallOrder) -> ForwardedOutcome {

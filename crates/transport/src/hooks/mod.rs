@@ -8,7 +8,6 @@ mod workers;
 
 pub use crate::budget::{ClientCharge, InputCharge, Newcomer, QueueAccount, QueueCharge, ServerMemory};
 pub use crate::clock::timeout;
-pub use crate::http::endless::note_endless_wait;
 pub use crate::mount::http_mount::{BodyError, HttpAnswer, HttpMount, RequestBody, ResponseBody};
 pub use crate::mount::refusal::refuse_for_now;
 pub use crate::observer::limits::{count_limit, note_limit};

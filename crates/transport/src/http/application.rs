@@ -80,7 +80,7 @@ fn respond_with_router(
 }
 
 /// The error of a response's body. With a bare [`BoxError`], the compiler cannot prove that hyper's futures are `Send`.
-pub(crate) struct BodyFailure(pub(super) BoxError);
+pub(crate) struct BodyFailure(BoxError);
 
 impl From<BodyFailure> for BoxError {
     fn from(failure: BodyFailure) -> Self {

@@ -23,7 +23,6 @@ use tokio::task::coop::unconstrained;
 use crate::budget::InputCharge;
 use crate::connection::quota::QuotaExceeded;
 use crate::http::application::ApplicationBody;
-use crate::http::endless::MaybeEndless;
 use crate::http::fed_response::FedResponse;
 use crate::http::idle_timer::IdleTimer;
 use crate::http::permit::HttpPermit;
@@ -35,7 +34,7 @@ use crate::mount::http_mount::ResponseBody;
 use crate::mount::request::RequestSource;
 
 /// The response of the application, or of a mount.
-type AnyResponse = http::Response<Either<MaybeEndless<ApplicationBody>, ResponseBody>>;
+type AnyResponse = http::Response<Either<ApplicationBody, ResponseBody>>;
 
 /// The error that makes hyper stop, so that the server can take the connection and write a streamed response itself.
 /// hyper then neither writes nor closes anything. It gives no error back by value, so the response waits in
@@ -138,6 +137,8 @@ impl Http1Connection {
         let version = request.version();
         let answer = match server.find_route(request.uri().path(), self.source.listener) {
             None => {
+                #[cfg(feature = "axum")]
+                server.add_connect_info(&mut request, &self.source);
                 let is_stopped = false;
                 let routed = RoutedUpgrade::begin(&mut request, server, &self.source, is_stopped);
                 Either::Left((self.context.application.respond(request), routed))
@@ -190,9 +191,8 @@ impl Http1Connection {
         if let Some(refusal) = routed.and_then(|routed| routed.finish(&response, place)) {
             return refusal.map(Either::Right);
         }
-        let server = self.context.server.clone();
         self.close_if_full(&mut response);
-        response.map(|body| Either::Left(MaybeEndless::new(body, server)))
+        response.map(Either::Left)
     }
 
     /// Ends the connection after `response` if the server has no memory for idle ones. An upgrade keeps its header.

@@ -24,7 +24,6 @@ use crate::budget::InputBudget;
 use crate::connection::quota::QuotaExceeded;
 use crate::http::application::{ApplicationBody, ErasedService};
 use crate::http::config::Http2Config;
-use crate::http::endless::MaybeEndless;
 use crate::http::executor::{Executor, StreamWriter, is_request_refused, keep_with_request};
 use crate::http::intake::{Intake, StreamReader, TrackedBody};
 use crate::http::permit::HttpPermit;
@@ -50,7 +49,7 @@ pub(super) const MAX_UNSENT_BYTES: u32 = 32 << 10;
 const FULL_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The response of the application (left), or of Wingbeat and its mounts (right).
-type Http2Response = http::Response<Either<MaybeEndless<ApplicationBody>, ResponseBody>>;
+type Http2Response = http::Response<Either<ApplicationBody, ResponseBody>>;
 
 impl HttpContext {
     /// Serves a connection that begins with the HTTP/2 preface, until it ends or is idle, or the server stops.
@@ -132,12 +131,14 @@ fn answer(
 
         let Some((route, params)) = found else {
             // No mount has this path, so the application answers.
+            #[cfg(feature = "axum")]
+            server.add_connect_info(&mut request, &source);
             let routed = RoutedUpgrade::begin(&mut request, &server, &source, false);
             let response = application.respond_over_http2(request, body_reader).await;
             if let Some(refusal) = routed.and_then(|routed| routed.finish(&response, place)) {
                 return Ok(refusal.map(Either::Right));
             }
-            return Ok(finish_application_response(response, &mut reader, &server));
+            return Ok(finish_application_response(response, &mut reader));
         };
 
         // The mount answers. A streamed response (a `feed`) keeps the request counted as open until it ends.
@@ -181,7 +182,6 @@ fn place_websocket(
 fn finish_application_response(
     response: http::Response<ApplicationBody>,
     connect_reader: &mut Option<StreamReader>,
-    server: &Arc<ServerState>,
 ) -> Http2Response {
     // axum's extractors answer 400 for any body that fails. If the input budget has refused the stream, the client is
     // not at fault, so tell it to try again later.
@@ -195,7 +195,7 @@ fn finish_application_response(
     if let Some(reader) = connect_reader.take() {
         reader.leave_to_h2();
     }
-    response.map(|body| Either::Left(MaybeEndless::new(body, server.clone())))
+    response.map(Either::Left)
 }
 
 /// Keeps `guard` until the connection of `feed` has ended. That needs a task, because hyper does not poll a body while

@@ -15,7 +15,6 @@ pub(crate) mod application;
 #[cfg(feature = "axum")]
 mod attached;
 pub(crate) mod config;
-pub(crate) mod endless;
 mod executor;
 #[cfg(feature = "axum")]
 pub(crate) mod extractor;

@@ -43,8 +43,8 @@ const MAX_HOPS: usize = 32;
 
 /// The client's address, scheme and host, as the trusted proxies report them.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct ForwardedClient {
-    client: Option<SocketAddr>,
+pub(crate) struct ForwardedClient {
+    pub(crate) client: Option<SocketAddr>,
     proto: Option<String>,
     host: Option<String>,
 }
@@ -56,15 +56,20 @@ impl TrustedProxies {
         peer.is_none_or(|peer| any_contains(&self.networks, peer.ip()))
     }
 
+    /// Returns what the header fields report, which is nothing unless the peer is trusted.
+    pub(crate) fn read(&self, headers: &HeaderMap, peer: Option<SocketAddr>) -> ForwardedClient {
+        if !self.includes(peer) {
+            return ForwardedClient::default();
+        }
+        match self.fields {
+            ForwardedFields::XForwarded => self.walk_x_forwarded(headers),
+            ForwardedFields::Rfc7239 => self.walk_forwarded(headers),
+        }
+    }
+
     /// If the peer is trusted, replaces the address, the scheme and `Host` by the values in the header fields.
     pub(crate) fn apply(&self, head: &mut Parts, peer: &mut Option<SocketAddr>, scheme: &mut Scheme) {
-        if !self.includes(*peer) {
-            return;
-        }
-        let forwarded = match self.fields {
-            ForwardedFields::XForwarded => self.walk_x_forwarded(&head.headers),
-            ForwardedFields::Rfc7239 => self.walk_forwarded(&head.headers),
-        };
+        let forwarded = self.read(&head.headers, *peer);
         if let Some(client) = forwarded.client {
             *peer = Some(client);
         }

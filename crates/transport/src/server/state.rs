@@ -63,6 +63,21 @@ impl ServerState {
         request.counted_for = request.peer_addr.filter(|peer| !is_forwarding_proxy(*peer)).map(|peer| peer.ip());
     }
 
+    /// Gives axum's `ConnectInfo` extractor the address that a mount would get. Call this before the application gets
+    /// the request. The application may be a router inside tower layers, so its type does not matter.
+    #[cfg(feature = "axum")]
+    pub(crate) fn add_connect_info<B>(
+        &self,
+        request: &mut http::Request<B>,
+        source: &crate::mount::request::RequestSource,
+    ) {
+        let trust = source.listener.and_then(|listener| self.listener(listener).trust.as_ref());
+        let forwarded = trust.and_then(|trust| trust.read(request.headers(), source.peer_addr).client);
+        if let Some(client) = forwarded.or(source.peer_addr) {
+            request.extensions_mut().insert(axum::extract::ConnectInfo(client));
+        }
+    }
+
     /// Whether a listener accepts HTTP/2.
     pub(crate) fn speaks_http2(&self, listener: u8) -> bool {
         self.config.http2.is_enabled && self.listener(listener).http2

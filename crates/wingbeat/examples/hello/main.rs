@@ -30,10 +30,8 @@ impl Channel for Chat {
     }
 
     async fn handle_in(&mut self, event: RawEvent, cx: &mut Context<Self>) -> Outcome {
-        match cx.try_broadcast("shout", event.payload) {
-            Ok(()) => Outcome::ok(json!({})),
-            Err(error) => Outcome::reason(error),
-        }
+        cx.broadcast("shout", event.payload);
+        Outcome::ok(json!({}))
     }
 }
 

@@ -24,7 +24,7 @@ impl Socket for Guest {
     }
 }
 
-/// Panics at a payload that is not an object.
+/// Ends at a payload that is not an object, with an error that quotes the payload.
 struct Relay;
 
 impl Channel for Relay {
@@ -36,8 +36,20 @@ impl Channel for Relay {
     }
 
     async fn handle_in(&mut self, event: RawEvent, cx: &mut Context<Self>) -> Outcome {
-        cx.broadcast("shout", event.payload);
+        match event.payload.require_object() {
+            Ok(()) => cx.broadcast("shout", event.payload),
+            Err(error) => cx.broadcast("shout", Unserializable(error.to_string())),
+        }
         Outcome::NoReply
+    }
+}
+
+/// Fails to serialize, with this text.
+struct Unserializable(String);
+
+impl serde::Serialize for Unserializable {
+    fn serialize<S: serde::Serializer>(&self, _: S) -> Result<S::Ok, S::Error> {
+        Err(serde::ser::Error::custom(&self.0))
     }
 }
 
@@ -87,7 +99,7 @@ fn server_with_a_log_of_its_own() {
 #[test]
 fn a_client_forges_no_line_with_another_subscriber() {
     let stderr = run("clients::server_with_a_log_of_its_own", None);
-    assert!(stderr.contains("a callback panicked") && stderr.contains(r#"got [\n"FORGED"]"#), "{stderr}");
+    assert!(stderr.contains("a message cannot be sent") && stderr.contains(r#"got [\n\"FORGED\"]"#), "{stderr}");
     assert!(!stderr.contains("\nFORGED") && !stderr.contains('\u{1b}'), "{stderr}");
 }
 

@@ -17,7 +17,7 @@ use wingbeat_base::bucket::nanos;
 use wingbeat_phoenix::{Payload, PayloadRef, Topic};
 
 use crate::delivery::{Author, Broadcast, BroadcastContext, LogPlace, Position, Stamp, SubscriberId};
-use crate::envelope::object;
+use crate::envelope::checked_json;
 use crate::history::answer::{PIECE_EVENT, Piece};
 
 /// The index of the first byte of each field in a [`KeptRecord`].
@@ -148,7 +148,7 @@ impl KeptRecord {
         if self.has(IS_BINARY) {
             Some(Payload::Binary(Bytes::copy_from_slice(bytes)))
         } else {
-            object(bytes).ok().map(Payload::Json)
+            checked_json(bytes).ok().map(Payload::Json)
         }
     }
 

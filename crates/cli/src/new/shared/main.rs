@@ -19,7 +19,7 @@ async fn main() -> Result<(), Error> {
     // Each client uses a file descriptor. If the limit cannot be raised, the server logs a warning as it gets close.
     let _ = wingbeat::transport::listen::raise_open_files_limit();
     let endpoint = endpoint(Config::from_env()?);
-    // To connect multiple servers, enable the "nats" feature of `wingbeat` in Cargo.toml and add:
+    // To connect multiple servers, enable the "nats" and "aws-lc-rs" features of `wingbeat` in Cargo.toml and add:
     // let endpoint = endpoint.with_adapter(wingbeat::nats::Nats::connect("nats://127.0.0.1:4222"));
     // The "redis" and "postgres" features work the same way.
     let app = page::router().merge(login::router(endpoint.handle()));
@@ -33,9 +33,7 @@ fn endpoint(config: Config) -> Endpoint<RecentIds> {
 {{typescript}}        // Serves browsers whose network blocks WebSockets.
 {{typescript}}        .with_longpoll(LongPollOptions::new())
         // Browsers hide the HTTP status of a rejected WebSocket, so send the reason in a close code instead.
-        .with_told_refusals(true)
-        // Replies to a malformed payload with an error instead of closing the channel.
-        .with_payload_errors(true);
+        .with_told_refusals(true);
     Endpoint::new(config)
         .with_state(RecentIds::new())
         // Keeps recent messages for clients that reload or reconnect.

@@ -182,7 +182,7 @@ mod tests {
         let ada = connect(&endpoint(), "ada").await;
         let (_, lobby) = ada.join("chat:lobby", json!({})).await.unwrap();
         let shout = lobby.push("shout", json!({ "id": "1", "message": 5 }));
-        assert_reply!(lobby, shout, "error", { "reason": "invalid payload", "field": "message" });
+        assert_reply!(lobby, shout, "error", { "reason": "invalid payload" });
         lobby.push("shout", json!({ "id": "2", "message": "still here" }));
         assert_push!(lobby, "shout", { "message": "still here" });
     }
