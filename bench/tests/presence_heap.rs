@@ -12,8 +12,8 @@ use wingbeat_bench::load::frame::{Opcode, client_frame, read_server_frame};
 use wingbeat_bench::load::target::Target;
 use wingbeat_bench::process::raise_open_files;
 use wingbeat_channels::{
-    Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, Outcome, Params, Payload, PresenceOptions,
-    RawEvent, Refusal, Reply, Routes, Socket, Topic, not_found,
+    Channel, Config, ConnectInfo, Context, Delivery, Endpoint, EndpointHandle, Intercepted, Joined, Outcome, Params,
+    Payload, PresenceOptions, RawEvent, Refusal, Reply, Routes, Socket, Topic, not_found,
 };
 
 use crate::stillness::{Clock, heap_bytes};
@@ -51,6 +51,8 @@ impl Channel for Room {
     type Socket = User;
     type In = RawEvent;
 
+    const INTERCEPT: &'static [&'static str] = &["presence_diff"];
+
     async fn join(_: &Topic, _: Payload, _: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
         Ok(Self.into())
     }
@@ -62,6 +64,11 @@ impl Channel for Room {
             key => drop(cx.track(key, event.payload).expect("there is space")),
         }
         Reply::status("ok").into()
+    }
+
+    /// Drops the diffs, because output for 1,500 clients that do not read would count as heap memory.
+    async fn handle_out(&mut self, _: &Intercepted, _: &mut Context<Self>) -> Delivery {
+        Delivery::Drop
     }
 }
 
@@ -81,10 +88,8 @@ fn a_presence_takes_no_more_than_it_should() {
     let files = raise_open_files().expect("limits can be read");
     assert!(files > 2 * MEMBERS as u64 + 100, "too few files may be open: {files}");
     let listen = SocketAddr::from(([127, 0, 0, 1], 0));
-    // The members do not receive presence messages: output for 1,500 clients that do not read would count as heap
-    // memory.
     let endpoint = Endpoint::new(Config::new().with_listen(listen).with_threads(1))
-        .with_presence("room:*", PresenceOptions::new().with_window(WINDOW).with_dispatcher(|_| {}))
+        .with_presence("room:*", PresenceOptions::new().with_window(WINDOW))
         .socket::<User>("/socket");
     let handle = endpoint.handle();
     let running = endpoint.start(not_found()).expect("the server starts");

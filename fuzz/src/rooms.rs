@@ -10,11 +10,13 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 use wingbeat_channels::fuzzing::EXTENSION_EVENT;
+use wingbeat_channels::hooks::shard_presence;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Envelope, Inbound, Leases};
 use wingbeat_channels::testing::TestEndpoint;
 use wingbeat_channels::{Adapter, Config, ConnectInfo, Endpoint, Outcome, Params, Refusal, Routes, Socket, Topic};
 use wingbeat_phoenix::PayloadRef;
 use wingbeat_rooms::{Member, Room, RoomChannel, RoomContext, RoomError, RoomOptions, WithRoom};
+use wingbeat_transport::hooks::set_read_buffer_bytes;
 
 /// The most steps that are taken from one input. More steps could outlast the client's idle timeout.
 const MAX_STEPS: usize = 16;
@@ -23,7 +25,7 @@ const MAX_STEPS: usize = 16;
 /// must be fast.
 static CONFIG: LazyLock<Config> = LazyLock::new(|| {
     let mut config = Config::new();
-    config.transport = config.transport.clone().with_read_buffer_bytes(0);
+    set_read_buffer_bytes(&mut config.transport, 0);
     config
 });
 
@@ -34,7 +36,7 @@ pub fn rooms(data: &[u8]) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
     runtime.expect("a runtime").block_on(async {
         let others = Arc::new(Others::default());
-        let endpoint = Endpoint::new(CONFIG.clone()).with_presence_shards(1).with_adapter(others.clone());
+        let endpoint = shard_presence(Endpoint::new(CONFIG.clone()), 1).with_adapter(others.clone());
         let endpoint = endpoint.socket::<Anyone>("/socket");
         let endpoint = TestEndpoint::start(endpoint.with_room::<Echo>("room:*", RoomOptions::new()));
         let pass = |millis| endpoint.run(sleep(Duration::from_millis(millis)));

@@ -3,6 +3,7 @@
 
 use wingbeat_websocket::deflate::{DeflateConfig, DeflateParams, DeflatePool};
 use wingbeat_websocket::handshake::Extension;
+use wingbeat_websocket::hooks::compress_from;
 use wingbeat_websocket::{Connection, Limits, ProtocolError, Received, Role};
 
 /// A client with a constant masking key. Only for tests.
@@ -80,13 +81,12 @@ pub(crate) fn granted(config: &DeflateConfig) -> Option<DeflateParams> {
 
 /// Creates a configuration from two bytes.
 pub(crate) fn config([bits, flags]: [u8; 2]) -> DeflateConfig {
-    DeflateConfig::DEFAULT
+    compress_from(if flags & 4 != 0 { 0 } else { 16 }, DeflateConfig::DEFAULT)
         .with_server_max_window_bits(9 + (bits & 7))
         .with_client_max_window_bits(9 + (bits >> 4 & 7))
         .with_server_takeover(flags & 1 != 0)
         .with_client_takeover(flags & 2 != 0)
         .with_level(1 + (flags >> 4))
-        .with_min_bytes(if flags & 4 != 0 { 0 } else { 16 })
 }
 
 /// Splits `bytes` into pieces of the given sizes, which are repeated. A size of 0 counts as 1.

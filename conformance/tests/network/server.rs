@@ -7,6 +7,7 @@ use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, Joined, LongPollOptions, MountOptions, Outcome, Params, Payload,
     RawEvent, Refusal, Routes, Running, Socket, Topic, not_found,
 };
+use wingbeat_transport::hooks::set_read_buffer_bytes;
 use wingbeat_transport::hooks::{HttpAnswer, HttpMount, RequestBody, ResponseBody};
 use wingbeat_transport::listen::{Listener, TlsConfig};
 use wingbeat_transport::mount::Request;
@@ -18,7 +19,7 @@ impl EchoServer {
     pub(crate) fn start(tls: &TlsConfig, read_buffer_bytes: usize) -> Self {
         let listener = || Listener::tcp(([127, 0, 0, 1], 0).into()).with_http2(true);
         let mut config = Config::new().with_listener(listener()).with_listener(listener().with_tls(tls.clone()));
-        config.transport = config.transport.with_read_buffer_bytes(read_buffer_bytes);
+        set_read_buffer_bytes(&mut config.transport, read_buffer_bytes);
         let endpoint = Endpoint::new(config.with_threads(1))
             .socket_with::<Anyone>("/socket", MountOptions::new().with_longpoll(LongPollOptions::new()))
             .with_server(|server| server.handler("/echo", SocketOptions::default(), |_| Ok(Echo)).http("/body", Echo));

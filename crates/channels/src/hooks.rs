@@ -32,6 +32,7 @@ use crate::endpoint::Endpoint;
 pub use crate::endpoint::assets::BUNDLE as CLIENT_BUNDLE;
 use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
+use crate::presence::ReplicationOptions;
 pub use crate::pubsub::sending::LogConfirmation;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
@@ -54,6 +55,18 @@ impl<A> AsRef<A> for EndpointState<A> {
     fn as_ref(&self) -> &A {
         &self.state
     }
+}
+
+/// For tests: returns `endpoint` with `count` shards for presence lists. Nodes with different counts ignore each
+/// other's presences.
+pub fn shard_presence<A: Send + Sync + 'static>(endpoint: Endpoint<A>, count: usize) -> Endpoint<A> {
+    endpoint.presences().set_shard_count(count);
+    endpoint
+}
+
+/// For tests: sets how many of its own most recent leaves a node remembers.
+pub fn set_max_delta_size(options: &mut ReplicationOptions, leaves: usize) {
+    options.max_delta_size = leaves;
 }
 
 /// The rules by which the application masks secrets in its log.

@@ -75,7 +75,7 @@ impl Node {
 
     fn start_in(endpoint: Endpoint<App>, app: impl FnOnce(Router) -> Router) -> Self {
         let handle = endpoint.handle();
-        let (router, running) = endpoint.router().expect("workers");
+        let (router, running) = endpoint.attach(Router::new()).expect("workers");
         let app = app(router);
         let (address, axum) =
             Background::listen(|listener| async { axum::serve(listener, app).await.expect("it serves") });

@@ -11,6 +11,7 @@ use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, Joined, MountOptions, Outcome, Params, Payload, RawEvent, Refusal,
     Routes, Socket, Topic,
 };
+use wingbeat_transport::hooks::set_max_inbox_commands;
 
 /// How often a test looks for messages. All expected times are multiples of it.
 const STEP: Duration = Duration::from_millis(250);
@@ -75,7 +76,7 @@ async fn join(payload: Value) -> (TestSocket, TestChannel) {
     // Without a grace period, a channel whose callback waits ends right at its expiry.
     let options = MountOptions::new().with_timeout(None).with_shutdown_grace(Duration::ZERO);
     let mut config = Config::new();
-    config.transport = config.transport.with_max_inbox_commands(MAX_INBOX_COMMANDS);
+    set_max_inbox_commands(&mut config.transport, MAX_INBOX_COMMANDS);
     let endpoint = Endpoint::new(config).socket_with::<Guest>("/", options);
     let socket = TestEndpoint::start(endpoint).connecting::<Guest>().await.expect("let in");
     let (_, channel) = socket.join("doc:1", payload).await.expect("joined");

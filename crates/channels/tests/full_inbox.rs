@@ -3,6 +3,7 @@
 //! name, such as `ch_a24`.
 
 use wingbeat_channels::{Config, MountOptions};
+use wingbeat_transport::hooks::set_max_inbox_commands;
 
 use crate::support::stay::{StayServer, serve_stays_with};
 
@@ -10,7 +11,7 @@ const OK: &str = r#"{"response":{},"status":"ok"}"#;
 
 fn serve() -> StayServer {
     let mut config = Config::new();
-    config.transport = config.transport.with_max_inbox_commands(64);
+    set_max_inbox_commands(&mut config.transport, 64);
     serve_stays_with(MountOptions::default(), config)
 }
 

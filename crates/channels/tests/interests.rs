@@ -14,6 +14,7 @@ use wingbeat_channels::{
     RawEvent, Refusal, Routes, Socket, Topic, not_found,
 };
 use wingbeat_testkit::block_on;
+use wingbeat_transport::hooks::set_max_inbox_commands;
 use wingbeat_websocket::CloseCode;
 
 use crate::support::{Client, Started};
@@ -133,7 +134,7 @@ fn expect_counts(client: &mut Client, counts: RangeInclusive<u64>) {
 #[test]
 fn a_broadcast_wakes_a_worker_only_while_its_topic_has_a_member() {
     let mut config = Config::new().with_threads(4);
-    config.transport = config.transport.with_max_inbox_commands(1);
+    set_max_inbox_commands(&mut config.transport, 1);
     let server = serve(config);
     let mut client = server.connect();
     for topic in [0, 2] {

@@ -94,7 +94,7 @@ async fn start(way: &str, endpoint: Endpoint) -> (Running, std::net::SocketAddr)
             let address = running.local_addr();
             return (running, address);
         }
-        "router" => endpoint.router().expect("workers"),
+        "attach" => endpoint.attach(axum::Router::new()).expect("workers"),
         _ => endpoint.into_service().map(|(mounted, running)| (mounted.router(), running)).expect("workers"),
     };
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a loopback port");
@@ -105,7 +105,7 @@ async fn start(way: &str, endpoint: Endpoint) -> (Running, std::net::SocketAddr)
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_way_to_start_and_to_end_flushes_what_terminate_broadcasts() {
-    for way in ["start", "into_service", "router"] {
+    for way in ["start", "into_service", "attach"] {
         for end in ["drain", "shutdown", "dropped drain"] {
             let (endpoint, _other, mut heard) = two_nodes();
             let (mut running, address) = start(way, endpoint).await;

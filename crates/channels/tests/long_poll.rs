@@ -726,12 +726,12 @@ fn bodies_and_sessions_have_limits() {
     let mut config = Config::new();
     config.transport = config.transport.with_max_connections(3);
     let body_timeout = Duration::from_millis(100);
-    let running = raw(config, LongPollOptions::new().with_body_limits(10, body_timeout).with_max_lines(2));
+    let running = raw(config, LongPollOptions::new().with_body_limits(10, body_timeout));
     let clock = running.clock();
     let address = running.local_addr();
     let poller = Poller::open(address, "/raw/longpoll?a=1");
-    assert_eq!(poller.post("[1]\n[2]\n[3"), 408, "ten bytes, of which two lines count");
-    assert_eq!(poller.poll().messages(), ["[1]", "[2]"]);
+    assert_eq!(poller.post("[1]\n[2345]"), 200, "ten bytes");
+    assert_eq!(poller.poll().messages(), ["[1]", "[2345]"]);
     assert!(poller.post_as("application/x-ndjson", "[1]\n[2]\n[3]").starts_with("HTTP/1.1 400 "));
     let slow = poller.hold_post("content-length: 9", "[");
     expect_held(body_timeout, &clock, &slow);

@@ -80,7 +80,7 @@ fn middleware_passes_the_user_to_connect() {
             let (service, running) = endpoint.into_service().expect("workers");
             (Router::new().fallback_service(service), running)
         } else {
-            endpoint.router().expect("workers")
+            endpoint.attach(Router::new()).expect("workers")
         };
         let _running = Started::of(running);
         let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).expect("a loopback port");
@@ -114,7 +114,7 @@ fn a_logout_closes_a_login_that_middleware_has_checked_before_it() {
         }
         next.run(request)
     };
-    let (app, running): (Router, _) = endpoint.router().expect("workers");
+    let (app, running): (Router, _) = endpoint.attach(Router::new()).expect("workers");
     let _running = Started::of(running);
     let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).expect("a loopback port");
     let address = listener.local_addr().expect("an address");

@@ -25,7 +25,7 @@ fn axum_server(app: impl FnOnce(Router) -> Router) -> (SocketAddr, EndpointHandl
     let polled = MountOptions::new().with_longpoll(LongPollOptions::new());
     let endpoint = endpoint.socket_with::<RoomSocket>("/socket", polled).socket::<RoomSocket>("/ws/:uid");
     let handle = endpoint.handle();
-    let (sockets, running) = endpoint.router().expect("workers");
+    let (sockets, running) = endpoint.attach(Router::new()).expect("workers");
     let app = app(sockets);
     let (addr, axum) = Background::listen(|listener| async { axum::serve(listener, app).await.expect("it serves") });
     (addr, handle, (Started::of(running), axum))

@@ -11,6 +11,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
+use wingbeat_channels::hooks::shard_presence;
 use wingbeat_channels::presence::{Listed, PresenceCount, PresenceDiff, Presences, Tracker};
 use wingbeat_channels::pubsub::Hub;
 use wingbeat_channels::testing::{
@@ -522,24 +523,6 @@ async fn ch_t14_a_diff_outlives_the_runtime_that_has_caused_it() {
     assert_push!(room, "presence_diff", { "joins": { "job": {} } });
 }
 
-#[tokio::test(start_paused = true)]
-async fn ch_t16_the_dispatcher_does_not_run_within_the_call_that_changes_something() {
-    let (lock, was_free) = (Arc::new(Mutex::new(())), Arc::<Mutex<Vec<bool>>>::default());
-    let (wanted, notes) = (lock.clone(), was_free.clone());
-    let options =
-        PresenceOptions::new().with_dispatcher(move |_| notes.lock().unwrap().push(wanted.try_lock().is_ok()));
-    let endpoint = start(endpoint().with_presence("room:*", options));
-    let held = lock.lock().unwrap();
-    let tracked = endpoint.handle().track("room:1", "alice", json!({})).unwrap();
-    drop(held);
-    quiet(&endpoint).await;
-    let held = lock.lock().unwrap();
-    drop(tracked);
-    drop(held);
-    quiet(&endpoint).await;
-    assert_eq!(*was_free.lock().unwrap(), [true, true]);
-}
-
 /// Records all diffs.
 struct Notes(Arc<Mutex<Vec<String>>>);
 
@@ -577,20 +560,6 @@ async fn ch_t15_a_tracker_gets_diffs_and_who_is_present() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn ch_t16_a_dispatcher_gets_the_diffs() {
-    let said = Arc::<Mutex<Vec<Value>>>::default();
-    let heard = said.clone();
-    let options = PresenceOptions::new()
-        .with_dispatcher(move |diff| heard.lock().unwrap().push(serde_json::to_value(diff).unwrap()));
-    let endpoint = start(endpoint().with_presence("room:*", options));
-    let room = enter(&endpoint, "room:1", "alice").await;
-    refute_push!(room, "presence_diff");
-    let said = said.lock().unwrap();
-    assert_eq!(said.len(), 1);
-    assert_eq!(said[0]["joins"]["alice"]["metas"][0]["status"], "online");
-}
-
-#[tokio::test(start_paused = true)]
 async fn ch_t17_diffs_stay_on_their_node() {
     let hub = Hub::new();
     let one = start(endpoint().with_adapter(hub.node("one")));
@@ -616,7 +585,7 @@ async fn is_replicated(endpoint: &TestEndpoint) -> usize {
 
 #[tokio::test(start_paused = true)]
 async fn ch_t31_topics_are_spread_over_shards() {
-    let endpoint = start(endpoint().with_presence_shards(4));
+    let endpoint = start(shard_presence(endpoint(), 4));
     let tracked: Vec<_> = (0..100)
         .map(|room| endpoint.handle().track(format!("room:{room}"), room, json!({})).expect("there is space"))
         .collect();

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
+use wingbeat_channels::hooks::shard_presence;
 use wingbeat_channels::presence::ReplicationOptions;
 use wingbeat_channels::pubsub::{Adapter, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, Hub};
 use wingbeat_channels::testing::TestEndpoint;
@@ -71,7 +72,7 @@ impl Net {
     }
 
     fn node(&self, name: &str) -> Node {
-        self.node_with(name, |endpoint| endpoint.with_presence_shards(1))
+        self.node_with(name, |endpoint| shard_presence(endpoint, 1))
     }
 
     fn node_with(&self, name: &str, with: impl FnOnce(Endpoint) -> Endpoint) -> Node {
@@ -177,7 +178,7 @@ async fn until(nodes: &[&Node], node: &Node, keys: &[&str], at_most: Duration) -
 #[tokio::test(start_paused = true)]
 async fn ch_t17_t18_each_node_publishes_a_remote_join_once_and_within_a_period() {
     let hub = Hub::new();
-    let shards = |endpoint: Endpoint| endpoint.with_presence_shards(4);
+    let shards = |endpoint: Endpoint| shard_presence(endpoint, 4);
     let [a, b] = ["a", "b"].map(|name| Node::start(name, hub.node(name), shards));
     let (mut at_a, mut at_b) = (a.subscribe(), b.subscribe());
     pass(&[&a, &b], secs(3)).await;
@@ -248,18 +249,17 @@ async fn ch_t22_a_node_is_forgotten_after_20_min_of_silence() {
 #[tokio::test(start_paused = true)]
 async fn ch_t23_a_restarted_node_no_longer_has_its_earlier_presences() {
     let net = Net::default();
-    let crashing = |endpoint: Endpoint| {
-        let options = ReplicationOptions::new().with_permdown_on_shutdown(false);
-        endpoint.with_presence_shards(1).with_presence_replication(options)
-    };
-    let (a, b) = (net.node_with("a", crashing), net.node("b"));
+    let (a, b) = (net.node("a"), net.node("b"));
     let alice = a.track("alice");
     until(&[&a, &b], &b, &["alice"], secs(5)).await;
+    // As in a crash, b gets no goodbye.
+    net.cut("a", "b");
     std::mem::forget(alice);
     drop(a);
     pass(&[&b], secs(10)).await;
     b.expect(&["alice"]).await;
-    let a = net.node_with("a", crashing);
+    net.restore();
+    let a = net.node("a");
     let took = until(&[&a, &b], &b, &[], secs(2)).await;
     assert!(took < secs(2), "{took:?}");
     let _bob = a.track("bob");
@@ -337,7 +337,7 @@ async fn ch_t27_removals_arrive_through_a_third_node() {
 #[tokio::test(start_paused = true)]
 async fn ch_t31_topics_are_in_the_same_shard_on_every_node() {
     let net = Net::default();
-    let shards = |count| move |endpoint: Endpoint| endpoint.with_presence_shards(count);
+    let shards = |count| move |endpoint: Endpoint| shard_presence(endpoint, count);
     let [a, b] = ["a", "b"].map(|name| net.node_with(name, shards(8)));
     let track = |n: usize| a.endpoint.handle().track(format!("room:{n}"), "alice", json!({})).unwrap();
     let _tracked: Vec<_> = (0..40).map(track).collect();
@@ -367,8 +367,7 @@ async fn ch_t32_an_endpoint_with_contradicting_options_does_not_start() {
 #[tokio::test(start_paused = true)]
 async fn fast_options_find_a_crash_in_seconds() {
     let net = Net::default();
-    let fast =
-        |endpoint: Endpoint| endpoint.with_presence_shards(1).with_presence_replication(ReplicationOptions::fast());
+    let fast = |endpoint: Endpoint| shard_presence(endpoint, 1).with_presence_replication(ReplicationOptions::fast());
     let [a, b] = ["a", "b"].map(|name| net.node_with(name, fast));
     let _alice = a.track("alice");
     until(&[&a, &b], &b, &["alice"], secs(2)).await;
@@ -417,7 +416,7 @@ async fn presences_fit_a_limit_that_the_adapter_learns_after_the_start() {
     for adapter in [&net.adapter("early"), &to_late] {
         adapter.faults().max_envelope_bytes = Some(700);
     }
-    let late = Node::start("late", to_late, |endpoint| endpoint.with_presence_shards(1));
+    let late = Node::start("late", to_late, |endpoint| shard_presence(endpoint, 1));
     pass(&[&early, &late], secs(30)).await;
     assert_eq!(late.keys().await.len(), 50);
 }

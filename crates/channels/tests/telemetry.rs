@@ -326,21 +326,6 @@ async fn ch_c37_a_mount_sets_the_log_level_of_connects() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn ch_c35_the_request_is_logged_if_a_mount_asks_for_it() {
-    let (log, _listening) = Log::listen(Level::INFO);
-    for (level, expected) in [
-        (None, vec![]),
-        (Some(Level::INFO), vec![r#"INFO [] GET /socket/websocket?vsn=2.0.0&token=*** peer=127.0.0.1"#.to_owned()]),
-    ] {
-        let options = MountOptions::new().with_log(None).with_transport_log(level);
-        let endpoint = TestEndpoint::start(endpoint_with(options));
-        endpoint.connect::<UserSocket>(json!({ "token": "abc" })).await.expect("let in");
-        let lines: Vec<_> = log.take().into_iter().filter(|line| line.contains("GET")).collect();
-        assert_eq!(lines, expected);
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn ch_x6_joins_and_events_are_logged() {
     let (log, _listening) = Log::listen(Level::DEBUG);
     let endpoint = TestEndpoint::start(endpoint_with(MountOptions::new().with_max_channels_per_transport(3)));

@@ -128,15 +128,7 @@ fn malformed_messages_are_answered_up_to_a_limit() {
 }
 
 #[test]
-fn utf8_validation_can_be_disabled() {
-    let server = serve_with(1, MountOptions::default().with_validate_utf8(false));
-    let mut client = server.connect();
-    client.check(
-        r#"["1","1","room:a","phx_join",{"é":1}]"#,
-        &[r#"["1","1","room:a","phx_reply",{"response":{},"status":"ok"}]"#],
-    );
-    client.send_raw_text(b"[\"1\",\"2\",\"room:a\",\"\xff\",{}]");
-    assert_eq!(client.recv(), "close 1011");
+fn text_that_is_not_utf8_closes_the_connection() {
     let server = serve();
     let mut client = server.connect();
     client.send_raw_text(b"[\"1\",\"2\",\"room:a\",\"\xff\",{}]");

@@ -34,7 +34,7 @@ impl StopSignals {
 pub(crate) async fn drain(mut running: Running, spread: Duration, mut signals: StopSignals) {
     tracing::info!(connections = running.connections(), "shutting down: closing all connections");
     let is_hurried = tokio::select! {
-        () = running.drain_over(spread, Drain::default().with_within(DRAIN_TIME)) => false,
+        () = running.drain(Drain::default().with_spread(spread).with_within(DRAIN_TIME)) => false,
         () = signals.recv() => true,
     };
     if is_hurried {

@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use wingbeat_base::alarms::Alarms;
 use wingbeat_channels::{EndpointHandle, Refusal, Topic, hooks};
-use wingbeat_transport::hooks::QueueAccount;
-use wingbeat_transport::workers::{TaskGuard, WorkerId, Workers};
+use wingbeat_transport::hooks::{QueueAccount, TaskGuard};
+use wingbeat_transport::workers::{WorkerId, Workers};
 
 use crate::cluster::RoomCluster;
 use crate::cluster::ownership::RoomOwnership;

@@ -6,6 +6,7 @@ use tokio::time::{Instant, sleep};
 use wingbeat_channels::testing::{TestEndpoint, assert_push, assert_reply, refute_push};
 use wingbeat_channels::{Config, Endpoint};
 use wingbeat_rooms::{RoomOptions, WithRoom};
+use wingbeat_transport::hooks::set_max_inbox_commands;
 
 use crate::app::*;
 
@@ -95,7 +96,7 @@ fn a_join_whose_room_ends_before_the_reply_ends_after_it() {
 fn members_that_miss_a_broadcast_because_their_worker_is_behind_end_before_the_next_one() {
     run(async {
         let mut config = Config::new();
-        config.transport = config.transport.with_max_inbox_commands(8);
+        set_max_inbox_commands(&mut config.transport, 8);
         let endpoint = Endpoint::new(config).with_state(Store::default()).socket::<User>("/socket");
         let node = Node(TestEndpoint::start(endpoint.with_room::<List>("list:*", RoomOptions::new().with_tick(MS))));
         let (_, channel) = node.join().await;

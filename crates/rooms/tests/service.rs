@@ -308,7 +308,7 @@ fn after_its_last_handle_an_endpoint_saves_its_rooms_and_ends_its_adapter() {
         let events = Events::default();
         let endpoint = endpoint(&events);
         let handle = endpoint.handle();
-        let (router, _) = endpoint.router().unwrap();
+        let (router, _) = endpoint.attach(Router::new()).unwrap();
         let workers = handle.workers().unwrap().without_hold();
         block_on(wingbeat_rooms::call::<Board>(&handle, "board", false)).unwrap();
         let kept = keep(handle, router);
@@ -331,7 +331,7 @@ fn after_its_last_client_an_endpoint_saves_its_rooms_while_the_application_runs_
     let runtime = Runtime::new().unwrap();
     let endpoint = endpoint(&events);
     let handle = endpoint.handle();
-    let (router, _) = runtime.block_on(async { endpoint.router() }).unwrap();
+    let (router, _) = runtime.block_on(async { endpoint.attach(Router::new()) }).unwrap();
     let workers = handle.workers().unwrap().without_hold();
     runtimes_of(&workers)[0].spawn(events.hang("spawned task"));
     block_on(wingbeat_rooms::call::<Board>(&handle, "board", false)).unwrap();
@@ -356,7 +356,7 @@ fn the_end_of_the_application_saves_the_rooms_although_a_client_is_connected() {
     let runtime = Runtime::new().unwrap();
     let endpoint = endpoint(&events);
     let handle = endpoint.handle();
-    let (router, _) = endpoint.router().unwrap();
+    let (router, _) = endpoint.attach(Router::new()).unwrap();
     block_on(wingbeat_rooms::call::<Board>(&handle, "board", false)).unwrap();
     let _client = join(serve(&runtime, router));
     drop(handle);
@@ -370,7 +370,7 @@ fn the_end_of_the_application_drops_the_callbacks_and_tasks_that_hang() {
     const NAMES: [&str; 5] = ["callback", "guarded task", "room", "room task", "spawned task"];
     let events = Events::default();
     let runtime = Runtime::new().unwrap();
-    let (router, _) = endpoint(&events).router().unwrap();
+    let (router, _) = endpoint(&events).attach(Router::new()).unwrap();
     let mut client = join(serve(&runtime, router));
     client.send_text(r#"["1","2","hang","now",{}]"#);
     for name in NAMES {
@@ -387,7 +387,7 @@ fn a_handle_that_outlives_the_application_still_reaches_clients_and_rooms() {
     let endpoint = endpoint(&Events::default());
     let handle = endpoint.handle();
     let runtime = Runtime::new().unwrap();
-    let (router, _) = runtime.block_on(async { endpoint.router() }).unwrap();
+    let (router, _) = runtime.block_on(async { endpoint.attach(Router::new()) }).unwrap();
     let mut client = join(serve(&runtime, router));
     drop(runtime);
     handle.broadcast("hang", "news", json!({})).unwrap();

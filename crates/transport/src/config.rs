@@ -15,6 +15,14 @@ const MAX_SPIN: Duration = Duration::from_micros(50);
 
 const DEFAULT_MAX_CONNECTIONS: usize = 1_000_000;
 
+/// The size of each worker's read buffer. A connection starts with 16 KiB reads, which grow to this size if the client
+/// sends more. A connection that is paused holds on to the rest of one read.
+const READ_BUFFER_BYTES: usize = 512 << 10;
+
+/// How many commands from other threads can wait in each worker's inbox. Their size has a limit too, but the server
+/// can't measure the memory that an info message or a job holds.
+const MAX_INBOX_COMMANDS: usize = 1 << 20;
+
 /// A server's addresses, limits and timeouts.
 ///
 /// ```
@@ -76,7 +84,6 @@ pub struct Config {
     pub(crate) spin: Duration,
     /// The HTTP/2 options.
     pub http2: Http2Config,
-    pub(crate) half_close: bool,
     pub(crate) redaction: Redaction,
 }
 
@@ -104,14 +111,13 @@ impl Default for Config {
             http_idle_timeout: IDLE_TIMEOUT,
             max_head_bytes: 16 << 10,
             max_headers: 100,
-            read_buffer_bytes: 512 << 10,
+            read_buffer_bytes: READ_BUFFER_BYTES,
             send_buffer_bytes: None,
             memory: memory_limit().map_or(MemorySize::Assumed(assumed_bytes), MemorySize::Limit),
             output_budget_bytes: None,
-            max_inbox_commands: 1 << 20,
+            max_inbox_commands: MAX_INBOX_COMMANDS,
             spin: Duration::ZERO,
             http2: Http2Config::default(),
-            half_close: false,
             redaction: Redaction::default(),
         }
     }
@@ -146,16 +152,6 @@ impl Config {
         ///
         /// Default: 16 KiB and 100 headers. Above either limit, the server returns 431.
         fn with_max_head(max_head_bytes: usize, max_headers: usize);
-        /// Sets the maximum number of bytes the server reads from a TCP socket at a time.
-        ///
-        /// Default: 512 KiB. Each worker has one buffer of this size. A connection starts with 16 KiB reads, which grow
-        /// if the client sends more.
-        ///
-        /// The server may pause a connection before it has handled all the bytes from a read, either because your
-        /// handler asks it to or because the client isn't reading. The connection then holds on to the remaining bytes,
-        /// and reads no more until it resumes. Each paused connection can therefore use up to `read_buffer_bytes` of
-        /// memory, in addition to its [output queue](crate::SocketOptions::with_max_output).
-        fn with_read_buffer_bytes(read_buffer_bytes: usize);
         /// Sets the size of the operating system's send buffer for each TCP connection, in bytes. Default: `None`,
         /// which lets the system decide.
         fn with_send_buffer_bytes(send_buffer_bytes: Option<usize>);
@@ -173,22 +169,8 @@ impl Config {
         /// A message shared by many connections counts only once, and a single very large shared message doesn't count
         /// at all.
         fn with_output_budget_bytes(output_budget_bytes: usize);
-        /// Sets how many commands from other threads can wait in each worker's inbox.
-        ///
-        /// Default: 1,048,576. Sending fails with [`SendError::Busy`](crate::SendError::Busy) above this limit, or if
-        /// the queued messages fill the [memory](Self::with_memory_bytes) for queues.
-        ///
-        /// The server limits the number of commands as well as their size because it can't measure the memory held by
-        /// an [info message](crate::ConnectionHandle::info) or a job.
-        fn with_max_inbox_commands(max_inbox_commands: usize);
         /// Sets the HTTP/2 options.
         fn with_http2(http2: Http2Config);
-        /// Sets whether the server still responds to an HTTP/1.1 client that has closed its sending side.
-        ///
-        /// Default: `false`. Such a client looks the same as one that has disconnected, so the server drops its
-        /// request. This cancels the work for the request and keeps a long poll from handing over messages that nobody
-        /// will read. A response that's ready immediately is always sent.
-        fn with_half_close(half_close: bool);
         /// Sets how long a handshake can take, from accepting the connection to sending the response.
         ///
         /// Default: 10 s. This includes the time your code takes to accept or reject the client. After the timeout, the
@@ -248,8 +230,8 @@ impl Config {
 
     /// Sets the number of worker threads.
     ///
-    /// Default: one per core. A value of 0 is treated as 1. Each worker allocates a [read
-    /// buffer](Self::with_read_buffer_bytes), plus up to 8 MiB while it's handling messages of 128 KiB or more.
+    /// Default: one per core. A value of 0 is treated as 1. Each worker allocates a 512 KiB read buffer, plus up to 8
+    /// MiB while it's handling messages of 128 KiB or more.
     #[must_use]
     pub fn with_threads(self, threads: usize) -> Self {
         Self { threads: threads.max(1), ..self }

@@ -256,10 +256,9 @@ impl Context<'_> {
 
     /// Returns whether the client is reading too slowly to keep up.
     ///
-    /// A connection is congested when its TCP socket accepts no more data and the queued output exceeds the [congestion
-    /// limit](crate::SocketOptions::with_congested_bytes). If a lot is queued, this method tries to write it first. The
-    /// connection stays congested until the queue is down to half the limit, and the server then calls
-    /// [`Handler::handle_drained`](crate::Handler::handle_drained) once.
+    /// A connection is congested when its TCP socket accepts no more data and the queued output exceeds 64 KiB. If a
+    /// lot is queued, this method tries to write it first. The connection stays congested until the queue is down to 32
+    /// KiB, and the server then calls [`Handler::handle_drained`](crate::Handler::handle_drained) once.
     pub fn is_congested(&mut self) -> bool {
         self.settle();
         self.connection().is_congested()

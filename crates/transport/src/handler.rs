@@ -114,8 +114,7 @@ pub trait Handler: Any + Send {
 
     /// Called once when a [congested](Context::is_congested) client catches up.
     ///
-    /// At this point, the queue is down to half the [congestion limit](crate::SocketOptions::with_congested_bytes). If
-    /// your handler stopped sending because of congestion, resume here.
+    /// At this point, the queue is down to 32 KiB. If your handler stopped sending because of congestion, resume here.
     ///
     /// ```
     /// use wingbeat_transport::{Context, Handler, Message};

@@ -14,7 +14,8 @@ pub enum SendError {
     /// [`WhenFull`](crate::options::WhenFull). The connection stays open.
     #[error("the message was dropped: the output of the connection is full")]
     Dropped,
-    /// The worker's inbox is full: see [`Config::with_max_inbox_commands`](crate::Config::with_max_inbox_commands).
+    /// The worker's inbox is full. It holds 1,048,576 commands from other threads, or fewer if the queued messages fill
+    /// the [memory](crate::Config::with_memory_bytes) for queues.
     #[error("the worker is busy")]
     Busy,
     /// The payload of a Ping or Pong is longer than 125 bytes (RFC 6455 §5.5).

@@ -1,12 +1,11 @@
 //! The threads that run connections, and tools for tasks that run alongside them.
 //!
 //! Each connection belongs to one worker. A worker runs a loop, and each iteration of that loop is a [`Turn`]. Any
-//! thread can reach the workers through [`Workers`], for example to send one message to many connections. A
-//! [`TaskGuard`] makes a shutdown wait for a task, and [`Signals`] tells you when to start a shutdown.
+//! thread can reach the workers through [`Workers`], for example to send one message to many connections.
+//! [`Signals`] tells you when to start a shutdown.
 
 pub use crate::id::{ConnectionId, WorkerId};
 pub use crate::mount::direct::OpenError;
 pub use crate::system::{Signal, Signals};
-pub use crate::worker::task_guard::TaskGuard;
 pub use crate::worker::turn::Turn;
 pub use crate::worker::workers::Workers;

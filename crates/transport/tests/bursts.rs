@@ -146,7 +146,6 @@ fn a_burst_has_a_limit_and_limits_of_the_application_allow_none() {
         (options().with_max_output(MIB, 1024), 1),
         (options().with_when_full(WhenFull::DropNewest), 1),
         (options().with_max_output(2 * MIB, 1024), 2),
-        (options().with_max_burst_bytes(24 * MIB), 25),
     ] {
         let accepted = broadcast(&server, &[&open(&server, options)], 600, 64 << 10);
         assert_eq!((accepted + 8) / 16, accepted_mib);
@@ -302,18 +301,4 @@ fn peers_that_send_and_never_read_count_towards_the_budget() {
     eventually("most are dropped", || server.connections() < 16);
     let has_ended = |peer: &&Peer| peer.events.rest().iter().any(|event| matches!(event, Event::Closed(_)));
     assert!(peers.iter().filter(has_ended).count() < 40);
-}
-
-#[test]
-fn a_burst_of_the_set_size_may_exceed_a_queue_of_the_set_size() {
-    let (server, _) = start(config());
-    let burst_first = options().with_max_burst_bytes(4 * MIB).with_max_output(MIB / 2, 100);
-    let queue_first = options().with_max_output(MIB / 2, 100).with_max_burst_bytes(4 * MIB);
-    for options in [burst_first, queue_first] {
-        let peer = open(&server, options);
-        assert_eq!(broadcast(&server, &[&peer], 30, MIB / 10), 30);
-        assert!(peer.is_open(&server));
-        assert!(broadcast(&server, &[&peer], 50, MIB / 10) < 50);
-        assert!(!peer.is_open(&server));
-    }
 }

@@ -6,6 +6,7 @@ use std::collections::HashSet;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 use wingbeat_testkit::{PATIENCE, Peer, eventually};
+use wingbeat_transport::hooks::set_max_inbox_commands;
 use wingbeat_transport::workers::{ConnectionId, Turn, WorkerId};
 use wingbeat_transport::{
     Closed, ConnectionHandle, Context, EncodedMessage, Handler, Info, Message, SendError, Server,
@@ -363,7 +364,8 @@ fn local_state_is_one_per_worker_and_type() {
 
 #[test]
 fn a_full_inbox_says_busy_and_recovers() {
-    let small = config().with_max_inbox_commands(10);
+    let mut small = config();
+    set_max_inbox_commands(&mut small, 10);
     let (open, events) = support::probe(silent);
     let server = TestServer::start(Server::new(small).handler("/", options(), open));
     let mut peer = server.open("/");

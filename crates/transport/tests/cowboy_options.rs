@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use wingbeat_testkit::frame::{BINARY, FIN, TEXT, masked};
 use wingbeat_testkit::{PATIENCE, Peer, upgrade};
+use wingbeat_transport::hooks::set_read_buffer_bytes;
 use wingbeat_transport::{Cause, Closed, Context, EncodedMessage, Handler, Message, Server};
 use wingbeat_websocket::deflate::DeflateConfig;
 use wingbeat_websocket::{CloseCode, Limits, Received};
@@ -149,11 +150,12 @@ fn ws_cb18_a_handler_keeps_of_its_request_what_it_wants() {
 }
 
 #[test]
-fn ws_cb19_how_much_is_read_at_once_is_an_option() {
+fn ws_cb19_one_read_takes_no_more_than_the_read_buffer() {
     // One peer sends 60 KB, and then a second peer sends a message. That message waits for only one read from the first
     // peer, so it comes last only with the large buffer.
     for (read_buffer_bytes, comes_last) in [(24 << 10, false), (1 << 20, true)] {
-        let config = config().with_read_buffer_bytes(read_buffer_bytes);
+        let mut config = config();
+        set_read_buffer_bytes(&mut config, read_buffer_bytes);
         let (open, events) = probe(support::silent);
         let server = TestServer::start(Server::new(config).handler("/", options(), open));
         let (mut talker, mut other) = (server.open("/"), server.open("/"));

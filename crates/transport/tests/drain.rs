@@ -53,6 +53,35 @@ fn ws_c11_a_drain_closes_in_batches_with_its_code() {
 }
 
 #[test]
+fn a_spread_closes_connections_evenly_for_longer_than_the_timeout() {
+    const SECOND: Duration = Duration::from_secs(1);
+    for is_triggered in [false, true] {
+        let (mut running, addr, events) = server(config());
+        let clock = running.clock();
+        let mut peers: Vec<_> = (0..4).map(|_| Peer::open(addr, "/")).collect();
+        (0..4).for_each(|_| drop(events.opened()));
+        let plan = Drain::default().with_spread(40 * SECOND).with_within(6 * SECOND);
+        let leaving = running.end(|mut running| async move {
+            if is_triggered { running.drain_at(async {}, plan).await } else { running.drain(plan).await }
+        });
+        let mut leaving = Box::pin(leaving);
+        // The connections are due after 5, 15, 25 and 35 s.
+        for _ in 0..4 {
+            clock.advance(4 * SECOND);
+            assert!(!peers.iter().any(Peer::has_input));
+            assert_eq!(poll_once(leaving.as_mut()), None);
+            clock.advance(2 * SECOND);
+            clock.advance_until("a Close", || peers.iter().any(Peer::has_input));
+            let mut peer = peers.swap_remove(peers.iter().position(Peer::has_input).expect("one has input"));
+            peer.expect_close(1012);
+            peer.expect_fin();
+            clock.advance(4 * SECOND);
+        }
+        clock.finish(leaving);
+    }
+}
+
+#[test]
 fn a_drain_that_is_too_slow_hurries_at_half_of_its_time() {
     let (mut running, addr, _events) = server(config());
     let clock = running.clock();

@@ -194,27 +194,20 @@ fn ws_s15_http_connections_count_against_the_limit() {
     assert_eq!(server.connect().ask(&get("/page")).status, 200);
 }
 
-/// The server cannot distinguish a half-closed connection from a closed one, so by default it drops the request.
+/// The server cannot distinguish a half-closed connection from a closed one, so it drops a request that takes time.
 #[test]
-fn a_half_closed_connection_gets_an_answer_that_takes_time_if_the_config_says_so() {
-    for half_close in [false, true] {
-        let (server, _events, begins) = server(config().with_half_close(half_close));
-        let clock = server.clock();
-        let mut peer = server.connect();
-        peer.write(get("/slow").as_bytes());
-        begins.recv_timeout(PATIENCE).expect("it begins");
-        peer.hang_up();
-        if half_close {
-            clock.advance_until_input(&peer);
-            assert_eq!(peer.response().body, "GET /slow ");
-        }
-        peer.expect_fin();
-        // A response that is ready at once is sent with and without `half_close`.
-        let mut peer = server.connect();
-        peer.write(get("/page").as_bytes());
-        peer.hang_up();
-        assert_eq!(peer.response().body, "GET /page ", "{half_close}");
-    }
+fn a_half_closed_connection_gets_only_a_response_that_is_ready_at_once() {
+    let (server, _events, begins) = server(config());
+    let mut peer = server.connect();
+    peer.write(get("/slow").as_bytes());
+    begins.recv_timeout(PATIENCE).expect("it begins");
+    peer.hang_up();
+    peer.expect_fin();
+
+    let mut peer = server.connect();
+    peer.write(get("/page").as_bytes());
+    peer.hang_up();
+    assert_eq!(peer.response().body, "GET /page ");
 }
 
 #[test]

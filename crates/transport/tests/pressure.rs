@@ -326,7 +326,7 @@ impl Handler for Streamer {
 #[test]
 fn ws_sec10_a_long_stream_waits_for_its_reader() {
     let (drained, told) = channel();
-    let options = options().with_max_output(256 << 10, 64).with_congested_bytes(100_000);
+    let options = options().with_max_output(256 << 10, 64);
     let open = move |_: &_| Ok(Streamer { next: 0, drained: drained.clone() });
     let server = TestServer::start(Server::new(config()).handler("/", options, open));
     let mut peer = server.open("/");

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 
 use wingbeat_testkit::{PATIENCE, Peer, eventually};
-use wingbeat_transport::options::{Compression, DeflateBudget};
+use wingbeat_transport::hooks::set_deflate_budget;
+use wingbeat_transport::options::Compression;
 use wingbeat_transport::workers::Turn;
 use wingbeat_transport::{Cause, Context, DeflateConfig, EncodedMessage, Message, SocketOptions};
-use wingbeat_websocket::deflate::DeflateParams;
+use wingbeat_websocket::deflate::{DeflateBudget, DeflateParams};
 use wingbeat_websocket::{CloseCode, Limits};
 
 use crate::support::{self, TestServer, echo, options, probe_server, send_text_with, silent};
@@ -188,7 +189,8 @@ fn ws_d18_a_bomb_ends_its_own_connection_with_1009() {
 #[test]
 fn ws_d22_cb16_past_the_budget_connections_do_without_takeover() {
     let one = Arc::new(DeflateBudget::new(500 << 10));
-    let options = options().with_deflate(TAKEOVER).with_deflate_budget(one.clone());
+    let mut options = options().with_deflate(TAKEOVER);
+    set_deflate_budget(&mut options, one.clone());
     let (server, events) = probe_server(options, echo);
     let (mut first, first_params) = Peer::open_deflating(server.addr(), "/", TAKEOVER);
     let (mut second, second_params) = Peer::open_deflating(server.addr(), "/", TAKEOVER);

@@ -166,7 +166,7 @@ fn ws_sec10_sec33_peers_that_ask_and_never_read_cost_a_bounded_sum() {
     let _alone = alone();
     const PEERS: usize = 30;
     let read_buffer_bytes = 512 << 10;
-    let config = config().with_read_buffer_bytes(read_buffer_bytes);
+    let config = config();
     // For each peer: the 64 KiB of output at which the server stops reading (twice, because a growing buffer doubles),
     // plus the input of one read.
     let bound = (2 * (64 << 10)) + read_buffer_bytes;

@@ -15,6 +15,7 @@ use futures_util::stream::SplitSink;
 use futures_util::{SinkExt, StreamExt};
 use tokio::task::{coop, yield_now};
 use wingbeat_testkit::{PATIENCE, Peer, block_on};
+use wingbeat_transport::hooks::set_max_inbox_commands;
 use wingbeat_transport::{AxumSocket, CloseCode, Config, SendError, Server, SocketOptions, WebSocketUpgrade};
 
 use crate::support::clock::{block_for, poll_once};
@@ -262,7 +263,9 @@ fn a_sender_with_a_small_output_limit_loses_nothing_if_a_job_comes_between_its_s
 
 #[test]
 fn senders_elsewhere_leave_half_of_the_inbox_to_others() {
-    let (server, _peers, mut sinks) = connect(config().with_max_inbox_commands(20), options(), 20);
+    let mut small = config();
+    set_max_inbox_commands(&mut small, 20);
+    let (server, _peers, mut sinks) = connect(small, options(), 20);
     let _held = hold(server.workers());
     let taken = sinks.iter_mut().map_while(|sink| try_send(sink, "news".into())).count();
     assert!((1..=10).contains(&taken), "{taken} messages");

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use wingbeat_testkit::frame::{BINARY, FIN, masked};
 use wingbeat_testkit::{PATIENCE, block_on, eventually, upgrade};
+use wingbeat_transport::hooks::set_read_buffer_bytes;
 use wingbeat_transport::{Cause, Error, Server, not_found};
 use wingbeat_websocket::{CloseCode, Received};
 
@@ -158,7 +159,8 @@ fn paths_that_cannot_be_mounted_are_errors() {
 
 #[test]
 fn a_tiny_read_buffer_is_enough() {
-    let tiny = config().with_read_buffer_bytes(0);
+    let mut tiny = config();
+    set_read_buffer_bytes(&mut tiny, 0);
     let (open, _events) = probe(echo);
     let server = TestServer::start(Server::new(tiny).handler("/", options(), open));
     let mut peer = server.connect();

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use wingbeat_testkit::frame::{BINARY, CONTINUATION, FIN, PING, TEXT};
 use wingbeat_testkit::{PATIENCE, Peer, block_on};
+use wingbeat_transport::hooks::set_congested_bytes;
 use wingbeat_transport::{
     CloseCode, Context, EncodedMessage, Handler, Message, MessageKind, SendError, Server, SocketOptions, WebSocket,
 };
@@ -102,7 +103,8 @@ fn a_ping_follows_a_fragment_that_is_larger_than_the_output() {
     for (fragment_bytes, is_refused) in [(20_000, false), (32 << 20, true)] {
         let (refused, refusals) = channel();
         // `congested_bytes` is so high that only the refused Ping can make this connection congested.
-        let options = options().with_max_output(10_000, 1024).with_congested_bytes(64 << 20);
+        let mut options = options().with_max_output(10_000, 1024);
+        set_congested_bytes(&mut options, 64 << 20);
         let server = Server::new(config())
             .handler("/", options, move |_| Ok(PingBetween { fragment_bytes, refused: refused.clone() }));
         let server = TestServer::start(server);

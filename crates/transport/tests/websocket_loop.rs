@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use wingbeat_testkit::frame::{BINARY, CLOSE, FIN, TEXT, close_payload, masked};
 use wingbeat_testkit::{PATIENCE, block_on, eventually};
+use wingbeat_transport::hooks::set_max_inbox_commands;
 use wingbeat_transport::{Cause, Closed, Message, OwnedMessage, SendError, Server, SocketOptions, WebSocket};
 use wingbeat_websocket::{CloseCode, Received};
 
@@ -299,7 +300,8 @@ fn ws_sec15_a_recv_dropped_between_messages_loses_none() {
 #[test]
 fn a_busy_worker_does_not_make_a_loop_lose_its_wakening() {
     // Even if the inbox is full, the commands to resume reading and to close a dropped socket must arrive.
-    let config = config().with_max_inbox_commands(1);
+    let mut config = config();
+    set_max_inbox_commands(&mut config, 1);
     let (sender, sockets) = channel();
     let server = Server::new(config).socket("/", options(), move |socket| {
         let _ = sender.send(socket);

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use wingbeat_websocket::deflate::{Compression, DeflateConfig, DeflatePool};
 use wingbeat_websocket::handshake::Extension;
+use wingbeat_websocket::hooks::compress_from;
 use wingbeat_websocket::{Connection, Limits, Role};
 
 /// Typical messages of a channel: the same keys with different values.
@@ -40,7 +41,7 @@ fn connection(role: Role, config: DeflateConfig) -> Connection {
 
 /// The shortest times of many rounds to compress and to inflate a message, in nanoseconds, and its compressed size.
 fn measure(config: DeflateConfig, bytes: usize) -> (f64, f64, usize) {
-    let config = config.with_min_bytes(0);
+    let config = compress_from(0, config);
     let messages = messages(bytes);
     let mut pool = DeflatePool::new(config);
     let mut server = connection(Role::Server, config);

@@ -2,6 +2,7 @@
 //! of `conformance/rows`: `cargo xtask spec` looks for this name.
 
 use wingbeat_websocket::deflate::{Compression, DeflateConfig, DeflatePool};
+use wingbeat_websocket::hooks::compress_from;
 use wingbeat_websocket::{Connection, Limits, MessageKind, ProtocolError, Received, Role, SendError};
 
 use crate::deflating::{
@@ -219,10 +220,11 @@ fn ws_d19_the_limit_covers_all_fragments() {
 
 #[test]
 fn ws_d20_the_limit_on_the_ratio_applies_only_to_large_messages() {
-    let config = NO_TAKEOVER.with_max_ratio(50).with_ratio_floor_bytes(200_000);
+    let config = NO_TAKEOVER.with_max_ratio(50);
+    let floor = 1 << 20;
     let too_high = ProtocolError::RatioTooHigh { limit: 50 };
     assert_eq!(too_high.close_code().value(), 1009);
-    for (size, error) in [(199_999, None), (200_000, None), (200_001, Some(too_high)), (2_000_000, Some(too_high))] {
+    for (size, error) in [(floor - 1, None), (floor, None), (floor + 1, Some(too_high)), (2_000_000, Some(too_high))] {
         let bytes = masked(FIN | RSV1 | BINARY, &deflated(config, &vec![0; size]));
         assert_eq!(outcome_with(Role::Server, config, Limits::DEFAULT, &bytes).error, error, "{size}");
     }
@@ -231,7 +233,7 @@ fn ws_d20_the_limit_on_the_ratio_applies_only_to_large_messages() {
     assert_eq!(outcome_with(Role::Server, config, Limits::DEFAULT, &bytes).error, None);
     // If a message exceeds the limits on size and on ratio, the error names the limit that it reaches first.
     let limits = Limits::DEFAULT.with_max_message_bytes(1000);
-    let bytes = masked(FIN | RSV1 | BINARY, &deflated(config, &[0; 300_000]));
+    let bytes = masked(FIN | RSV1 | BINARY, &deflated(config, &vec![0; 2 * floor]));
     let outcome = outcome_with(Role::Server, config, limits, &bytes);
     assert_eq!(outcome.error, Some(ProtocolError::MessageTooBig { limit: 1000 }));
 }
@@ -275,7 +277,7 @@ fn ws_d21_invalid_compressed_data_is_refused_with_1007() {
 
 #[test]
 fn ws_d23_small_messages_are_sent_uncompressed() {
-    let config = DeflateConfig::DEFAULT.with_min_bytes(100);
+    let config = compress_from(100, DeflateConfig::DEFAULT);
     let mut pool = DeflatePool::new(config);
     let mut server = connection(Role::Server, config);
     let long = "a".repeat(100);

@@ -4,6 +4,7 @@
 
 use proptest::prelude::*;
 use wingbeat_websocket::deflate::{Compression, DeflateConfig, DeflatePool};
+use wingbeat_websocket::hooks::compress_from;
 use wingbeat_websocket::{Connection, Limits, MessageKind, Received, Role};
 
 use crate::deflating::{self, RSV1, agreed, extension, feed_with};
@@ -45,13 +46,12 @@ fn action() -> impl Strategy<Value = Action> {
 fn config() -> impl Strategy<Value = DeflateConfig> {
     (9..=15_u8, 9..=15_u8, any::<(bool, bool)>(), 1..=9_u8, 0..600_usize).prop_map(
         |(server_bits, client_bits, (server_takeover, client_takeover), level, min_bytes)| {
-            DeflateConfig::DEFAULT
+            compress_from(min_bytes, DeflateConfig::DEFAULT)
                 .with_server_max_window_bits(server_bits)
                 .with_client_max_window_bits(client_bits)
                 .with_server_takeover(server_takeover)
                 .with_client_takeover(client_takeover)
                 .with_level(level)
-                .with_min_bytes(min_bytes)
         },
     )
 }

@@ -245,7 +245,7 @@ mod deflate {
 
     #[test]
     fn ws_sec3_a_bomb_ends_at_the_limit_before_it_is_inflated() {
-        let config = DeflateConfig::DEFAULT.with_ratio_floor_bytes(1 << 20);
+        let config = DeflateConfig::DEFAULT.with_max_ratio(100);
         let (mut client, _, mut pool) = pair(config);
         let mut bytes = Vec::new();
         client.send_binary_with(&vec![0; 20 << 20], Compression::Always, &mut pool, &mut bytes).unwrap();

@@ -83,6 +83,6 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let metrics = serving::metrics()?;
     let options = MountOptions::new().with_told_refusals(true).with_payload_errors(true);
     let endpoint = Endpoint::new(Config::new().with_threads(threads)).socket_with::<ShopSocket>("/socket", options);
-    let (sockets, _running) = endpoint.router()?;
-    serving::serve(listen, metrics.merge(sockets)).await
+    let (app, _running) = endpoint.attach(metrics)?;
+    serving::serve(listen, app).await
 }

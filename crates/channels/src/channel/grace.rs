@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{PayloadCheck, Topic};
-use wingbeat_transport::workers::TaskGuard;
+use wingbeat_transport::hooks::TaskGuard;
 
 use super::actor::{Activation, CallbackEnd};
 use super::last_work::{LastWork, QueuedWork};

@@ -200,8 +200,7 @@ impl<C: Channel> Context<C> {
     ///
     /// # Slow clients
     /// Once a client has the list, the server skips its diffs while it is too far behind, and sends it a new list when
-    /// it has caught up. The client gets every diff if the channel [intercepts](Channel::INTERCEPT) `presence_diff`, or
-    /// if the topic has a [dispatcher](crate::PresenceOptions::with_dispatcher).
+    /// it has caught up. The client gets every diff if the channel [intercepts](Channel::INTERCEPT) `presence_diff`.
     pub async fn push_presences(&mut self) {
         if let Some(after_reply) = self.after_reply() {
             return after_reply.add(JoinStep::PushPresences);
@@ -236,7 +235,7 @@ impl<C: Channel> Context<C> {
     fn push_list(&self, presences: &Presences) {
         let join_ref = self.join_ref.as_ref();
         let payload = presences.payload();
-        if self.may_replace_diffs() {
+        if Self::may_replace_diffs() {
             let size = ListSize::new(payload.borrow().len());
             post::report(&self.client.connection, ChannelCommand::NoteList(self.instance, size));
         }
@@ -252,10 +251,8 @@ impl<C: Channel> Context<C> {
 
     /// Whether a new list may replace the diffs of a slow client. It may not if the application decides what the diffs
     /// show, because the list could reveal more.
-    fn may_replace_diffs(&self) -> bool {
-        C::REPLACES_PRESENCE_DIFFS
-            && !C::INTERCEPT.contains(&PRESENCE_DIFF)
-            && self.endpoint().presence_service().rules.of(&self.topic).options.dispatcher.is_none()
+    fn may_replace_diffs() -> bool {
+        C::REPLACES_PRESENCE_DIFFS && !C::INTERCEPT.contains(&PRESENCE_DIFF)
     }
 
     /// Pushes the list of presences, and then repeats the diffs that the client has received while `Presence::fetch`

@@ -38,16 +38,4 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         let (mounted, running) = self.into_service()?;
         Ok((mounted.attach(app).merge(mounted.router()), running))
     }
-
-    /// Starts the endpoint and returns a router that serves only the endpoint's paths.
-    ///
-    /// This is like calling [`attach`](Self::attach) with an empty router. Prefer `attach`, because routes that you
-    /// merge with this router can't extract a `WebSocketUpgrade`.
-    ///
-    /// # Errors
-    /// Returns the same errors as [`into_service`](Self::into_service).
-    pub fn router<S: Clone + Send + Sync + 'static>(self) -> Result<(Router<S>, Running), Error> {
-        let (mounted, running) = self.into_service()?;
-        Ok((mounted.router(), running))
-    }
 }

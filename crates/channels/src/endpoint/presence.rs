@@ -74,17 +74,6 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self
     }
 
-    /// Sets the number of shards that store presence lists. Each shard holds some of the topics and has its own lock.
-    /// Default: 16.
-    ///
-    /// All nodes connected by an [`Adapter`](crate::Adapter) must use the same number. A node ignores presences from
-    /// nodes with a different number and logs a warning.
-    #[must_use]
-    pub fn with_presence_shards(self, count: usize) -> Self {
-        self.presences().set_shard_count(count);
-        self
-    }
-
     /// Sets how nodes exchange their presences.
     ///
     /// Without an [`Adapter`](crate::Adapter), this setting has no effect and costs nothing. If you call this method

@@ -243,7 +243,7 @@ impl PollMountState {
         // Decode all lines before sending any to the session, so that an error response means that no message of the
         // POST was handled.
         let mut lines = batch::frames(headers, &body);
-        let frames = match lines.by_ref().take(self.options.max_lines.max(1)).collect::<Result<Vec<_>, _>>() {
+        let frames = match lines.by_ref().take(options::MAX_LINES).collect::<Result<Vec<_>, _>>() {
             Ok(frames) => frames,
             Err(FrameError::Base64) => return answer::not_base64(),
             Err(FrameError::Utf8) => return answer::failed(StatusCode::BAD_REQUEST),
@@ -254,7 +254,7 @@ impl PollMountState {
             return answer::busy();
         }
         answer::status(match status {
-            // The body has more than `max_lines` lines, and the remaining ones are dropped.
+            // The body has more than `MAX_LINES` lines, and the remaining ones are dropped.
             PollStatus::Ok if lines.next().is_some() => {
                 note_limit("long_poll_lines", None);
                 PollStatus::Timeout

@@ -12,6 +12,9 @@ const MIN_BYTES_PER_SECOND: u64 = 2_000;
 /// The longest time for the transfer of one request body or response body. A message on a WebSocket has the same limit.
 const MAX_TRANSFER_TIME: Duration = Duration::from_secs(5 * 60);
 
+/// The maximum number of lines in a POST body, which is the most that `phoenix.js` sends.
+pub(super) const MAX_LINES: usize = 100;
+
 /// How long the slowest supported client needs to download a response of this size, up to `MAX_TRANSFER_TIME`. `None`
 /// if that is less than a second.
 pub(super) fn transfer_time(bytes: u64) -> Option<Duration> {
@@ -31,13 +34,14 @@ pub(super) fn transfer_time(bytes: u64) -> Option<Duration> {
 /// A session counts as one connection, and so does each HTTP connection that carries its requests. A client can
 /// therefore open a session only if the connection limits leave room for two more. Any limit that would close a
 /// WebSocket ends the session instead: the POST returns 408, and later requests return 410.
+///
+/// A POST can have 100 lines, one per message. Above that limit, the server drops the remaining lines and returns 408.
 #[derive(Clone, Debug)]
 pub struct LongPollOptions {
     pub(crate) path: String,
     pub(crate) window: Duration,
     pub(crate) max_body_bytes: usize,
     pub(crate) body_timeout: Duration,
-    pub(crate) max_lines: usize,
     pub(crate) max_age: Duration,
     pub(crate) check_origin: Option<CheckOrigin>,
 }
@@ -49,7 +53,6 @@ impl Default for LongPollOptions {
             window: Duration::from_secs(10),
             max_body_bytes: 8_000_000,
             body_timeout: Duration::from_secs(15),
-            max_lines: 100,
             max_age: Duration::from_secs(14 * 24 * 60 * 60),
             check_origin: None,
         }
@@ -93,15 +96,6 @@ impl LongPollOptions {
     #[must_use]
     pub fn with_body_limits(self, max_body_bytes: usize, body_timeout: Duration) -> Self {
         Self { max_body_bytes, body_timeout, ..self }
-    }
-
-    /// Sets the maximum number of lines in a POST body.
-    ///
-    /// Default: 100, which is the most that `phoenix.js` sends. Above the limit, the server drops the remaining lines
-    /// and returns status 408.
-    #[must_use]
-    pub fn with_max_lines(self, max_lines: usize) -> Self {
-        Self { max_lines, ..self }
     }
 
     /// Sets how long a session may last. Default: 14 days. After that, the client receives a new one.

@@ -39,7 +39,7 @@ use crate::socket::{
     log_in, name_user,
 };
 use crate::sse;
-use crate::telemetry::{ConnectWatch, Histogram, ObservedLimit, PeerIp, Verdict, logged_id, note_request, story};
+use crate::telemetry::{ConnectWatch, Histogram, ObservedLimit, PeerIp, Verdict, logged_id, story};
 use query::{CatchesUp, take_catch_up};
 use refused::RefusalHandler;
 #[cfg(feature = "testing")]
@@ -227,11 +227,9 @@ impl MountState {
         connected
     }
 
-    /// Logs the request, and starts the endpoint's `PubSub` if it has not started yet. Call this for every request,
-    /// before any check.
+    /// Starts the endpoint's `PubSub` if it has not started yet. Call this for every request, before any check.
     fn note_request(&self, request: &Request) {
         self.endpoint.pubsub().start(&request.workers);
-        note_request(self.options.transport_log, request, &self.telemetry.redaction);
     }
 
     /// Checks the rate limit for connections, before the application's `connect` runs.

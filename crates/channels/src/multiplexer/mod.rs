@@ -180,10 +180,6 @@ impl<S: Socket> Handler for Multiplexer<S> {
         self.with_open(|open| open.handle_message(message, cx));
     }
 
-    fn handle_unchecked_text(&mut self, text: &[u8], cx: &mut transport::Context<'_>) {
-        self.with_open(|open| open.handle_unchecked_text(text, cx));
-    }
-
     fn handle_info(&mut self, info: transport::Info, cx: &mut transport::Context<'_>) {
         self.with_open(|open| open.handle_info(info, cx));
     }

@@ -77,13 +77,6 @@ impl OpenSocket<'_> {
         false
     }
 
-    pub(super) fn handle_unchecked_text(&mut self, text: &[u8], cx: &mut transport::Context<'_>) {
-        match std::str::from_utf8(text) {
-            Ok(text) => self.handle_message(transport::Message::Text(text), cx),
-            Err(error) => self.handle_malformed(&error, None, cx),
-        }
-    }
-
     /// Returns advice for a client that speaks version 2 of the protocol without having asked for it. A client that
     /// has joined a topic does speak the version of its connection.
     #[cold]

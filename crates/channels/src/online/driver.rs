@@ -15,7 +15,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use wingbeat_base::{LogThrottle, warn_throttled};
-use wingbeat_transport::workers::{TaskGuard, Workers};
+use wingbeat_transport::hooks::TaskGuard;
+use wingbeat_transport::workers::Workers;
 
 use super::calls::ReportAttempt;
 use super::link::{CONFIRM_TIMEOUT, OnlineLink};

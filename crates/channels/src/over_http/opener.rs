@@ -14,7 +14,7 @@ use crate::params::Params;
 
 /// Decides who may open a connection on a mount, and creates its handler.
 pub(crate) trait Opener: Send + Sync + 'static {
-    /// Lets the mount log a request. It is called for every request, before any check.
+    /// Lets the mount start its endpoint's `PubSub`. It is called for every request, before any check.
     fn note_request(&self, request: &Request) {
         let _ = request;
     }

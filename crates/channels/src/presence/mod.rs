@@ -120,7 +120,7 @@ pub trait Presence: Send + Sync + 'static {
     ///
     /// While `fetch` is running, the server collects the topic's changes for the next diff, so diffs stay in order.
     /// Clients that join at the same time may share one list. A node doesn't build diffs for a topic in which it has no
-    /// members, subscriptions, dispatchers or trackers.
+    /// members, subscriptions or trackers.
     fn fetch(&self, topic: &Topic, presences: &mut Presences) -> impl Future<Output = ()> + Send {
         let _ = (topic, presences);
         async {}

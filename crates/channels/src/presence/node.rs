@@ -81,7 +81,6 @@ impl PresenceService {
                 begun,
                 greet_at: Some(begun),
                 ignored_log: ignored_log.clone(),
-                says_goodbye: options.permdown_on_shutdown,
                 goodbye: Replication::<Meta>::goodbye(shards, &replica),
                 replication: Replication::new(options.clone(), shards, max_bytes, random_u64(), Duration::ZERO),
             };
@@ -157,7 +156,6 @@ struct ReplicationTask {
     /// Limits the warnings about ignored messages. Shared by all shards, because a node with another number of shards
     /// affects all of them.
     ignored_log: Arc<LogThrottle>,
-    says_goodbye: bool,
     goodbye: Bytes,
 }
 
@@ -253,8 +251,8 @@ impl ReplicationTask {
     }
 }
 
-/// Sends the goodbye message however the task ends, unless `permdown_on_shutdown` is off. The other nodes then need no
-/// timeout to notice that this node has left.
+/// Sends the goodbye message however the task ends. The other nodes then need no timeout to notice that this node has
+/// left.
 impl Drop for ReplicationTask {
     fn drop(&mut self) {
         // After the goodbye, the other nodes let this node's presences linger. So they must first get its latest
@@ -265,8 +263,6 @@ impl Drop for ReplicationTask {
                 self.send(to, message);
             }
         }
-        if self.says_goodbye {
-            self.send(&MessageTarget::All, &self.goodbye.clone());
-        }
+        self.send(&MessageTarget::All, &self.goodbye.clone());
     }
 }

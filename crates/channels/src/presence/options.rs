@@ -15,7 +15,7 @@ use wingbeat_phoenix::hooks::TopicPattern;
 
 use super::consumer::TrackerRunner;
 use super::presences::Presences;
-use super::{Presence, PresenceDiff, Tracker};
+use super::{Presence, Tracker};
 use crate::callback::{catch, within};
 use crate::cluster::BoxFuture;
 
@@ -61,11 +61,7 @@ pub struct PresenceOptions {
     /// data from `fetch`. A `fetch` call can also be queued behind other calls for this long before it starts.
     pub callback_timeout: Duration,
     pub(crate) max_fetches: usize,
-    pub(crate) dispatcher: Option<Dispatcher>,
 }
-
-/// A function of the application to which the server passes the diffs, instead of sending them to the topic's members.
-pub(crate) type Dispatcher = Arc<dyn Fn(&PresenceDiff) + Send + Sync>;
 
 impl Default for PresenceOptions {
     fn default() -> Self {
@@ -80,7 +76,6 @@ impl Default for PresenceOptions {
             max_metas_per_key: 1_000,
             callback_timeout: Duration::from_secs(5),
             max_fetches: 64,
-            dispatcher: None,
         }
     }
 }
@@ -200,15 +195,6 @@ impl PresenceOptions {
         }
         self
     }
-
-    /// Passes diffs to `dispatch` instead of sending them to the topic's members.
-    ///
-    /// Use this to translate diffs for other kinds of clients, or to send them elsewhere. `dispatch` must not block. If
-    /// it panics, the server logs an error, and the diff is lost.
-    #[must_use]
-    pub fn with_dispatcher(self, dispatch: impl Fn(&PresenceDiff) + Send + Sync + 'static) -> Self {
-        Self { dispatcher: Some(Arc::new(dispatch)), ..self }
-    }
 }
 
 impl Presence for PresenceOptions {
@@ -320,12 +306,6 @@ impl PresenceRule {
     /// Whether the application adds no data to lists.
     pub(crate) fn adds_nothing(&self) -> bool {
         self.presence.is_none()
-    }
-
-    /// Whether publishing a diff runs application code: `fetch` before clients get the diff, or a dispatcher that gets
-    /// the diff in their place.
-    pub(crate) fn asks_application(&self) -> bool {
-        self.presence.is_some() || self.options.dispatcher.is_some()
     }
 
     /// Lets the application add data to `presences`. If that takes too long or panics, returns them without any added

@@ -9,7 +9,6 @@
 //! that gets the diffs. A *shard* holds some of the topics under one lock; `index` is always the number of the topic's
 //! shard.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -94,7 +93,7 @@ impl DiffPublisher {
                 self.is_done = true;
                 return;
             };
-            if !to_publish.rule.asks_application() {
+            if to_publish.rule.adds_nothing() {
                 announce(&self.service, self.index, self.topic.clone(), to_publish);
                 continue;
             }
@@ -154,14 +153,7 @@ fn announce(service: &PresenceService, index: usize, topic: Topic, due: DueChang
 fn send_to_clients(service: &PresenceService, rule: &PresenceRule, count: Option<PresenceCount>, diff: &PresenceDiff) {
     match rule.options.mode {
         PresenceMode::Full if diff.is_empty() => {}
-        PresenceMode::Full => match &rule.options.dispatcher {
-            None => service.send(&diff.topic, PRESENCE_DIFF, diff),
-            Some(dispatch) => {
-                if catch_unwind(AssertUnwindSafe(|| dispatch(diff))).is_err() {
-                    tracing::error!(topic = diff.topic.as_str(), "a dispatcher of presence panicked; its diff is lost");
-                }
-            }
-        },
+        PresenceMode::Full => service.send(&diff.topic, PRESENCE_DIFF, diff),
         PresenceMode::CountOnly => {
             if let Some(count) = count {
                 service.send(&diff.topic, PRESENCE_COUNT, count);

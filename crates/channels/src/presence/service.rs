@@ -17,8 +17,8 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use wingbeat_phoenix::{IntoPayload, Payload, Topic};
-use wingbeat_transport::hooks::OwnTask;
-use wingbeat_transport::workers::{TaskGuard, Turn, WorkerId};
+use wingbeat_transport::hooks::{OwnTask, TaskGuard};
+use wingbeat_transport::workers::{Turn, WorkerId};
 
 use super::clock::Replica;
 use super::delta::PresenceKey;
@@ -35,10 +35,10 @@ use crate::delivery::MemberId;
 use crate::pubsub::{BoxFuture, PubSub};
 use crate::worker::post;
 
-/// The default number of shards: groups of topics with a lock each. Most machines have fewer cores than this, and the
+/// The number of shards: groups of topics with a lock each. Most machines have fewer cores than this, and the
 /// heartbeats that 16 shards send to other nodes cost very little. Nodes with different numbers of shards ignore each
-/// other's presences, so a release with another default could not share a cluster with the releases before it.
-const DEFAULT_SHARDS: usize = 16;
+/// other's presences, so a release with another number could not share a cluster with the releases before it.
+const SHARDS: usize = 16;
 
 /// When a change is published to clients and trackers.
 #[derive(Clone, Copy)]
@@ -97,7 +97,7 @@ impl PresenceService {
 
     /// The number of shards. It does not depend on the number of cores, because all nodes need the same number.
     pub(crate) fn shard_count(&self) -> usize {
-        *self.shard_count.get_or_init(|| DEFAULT_SHARDS)
+        *self.shard_count.get_or_init(|| SHARDS)
     }
 
     /// Creates the replica that identifies this run of this node: the node's name, and the current time.

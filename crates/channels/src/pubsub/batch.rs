@@ -13,6 +13,7 @@ use std::time::SystemTime;
 use wingbeat_phoenix::{Payload, PayloadRef, Topic};
 use wingbeat_transport::SendError;
 
+use super::path::BroadcastPath;
 use super::{Histories, PubSub};
 use crate::cluster::{AdapterError, BatchMessage, Cluster, ConfirmReceiver, SharedLogDriver, TooLarge, bundle};
 use crate::history::{KeptBroadcast, LogMessage, Priority};
@@ -62,14 +63,14 @@ impl PubSub {
         attempt: BatchAttempt,
         priority: Priority,
     ) -> Result<Option<ConfirmReceiver>, BatchError> {
-        let keeping = messages.iter().find_map(|message| self.history_keeping(&message.topic, &message.event));
-        let histories = keeping.map(|(histories, _)| histories);
-        if let Some(cluster) = self.cluster()
-            && let Some(histories) = histories
-            && let Some(driver) = histories.driver()
-        {
-            return self.push_entry(messages, attempt, priority, cluster, driver).map(Some);
-        }
+        let path = self.choose_path(messages.iter().map(|message| (message.topic.as_str(), message.event.as_str())));
+        let histories = match path {
+            BroadcastPath::Local | BroadcastPath::Broker(_) => None,
+            BroadcastPath::History { histories, .. } => Some(histories),
+            BroadcastPath::SharedLog { driver, cluster, .. } => {
+                return self.push_entry(messages, attempt, priority, cluster, driver).map(Some);
+            }
+        };
         self.check_queues(&messages, histories)?;
         if let Some(first) = messages.first() {
             let parts = messages
@@ -77,7 +78,7 @@ impl PubSub {
                 .map(|message| (&message.topic, message.event.as_str(), PayloadRef::Json(&message.payload)));
             self.warn_if_too_large_for_broker(&first.topic, parts);
         }
-        if let Some(cluster) = self.cluster() {
+        if let BroadcastPath::Broker(cluster) = path {
             // Send a retry, too, because the earlier attempt may have reached only some nodes.
             send_bundle(cluster, &messages, attempt.id)?;
             if !cluster.delivered().admit(attempt.id) {

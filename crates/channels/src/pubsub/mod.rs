@@ -14,6 +14,7 @@ mod batch;
 mod early;
 mod error;
 mod histories;
+mod path;
 mod readiness;
 pub(crate) mod recent_calls;
 mod relay;

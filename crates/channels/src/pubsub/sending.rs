@@ -1,19 +1,14 @@
-//! Checks a broadcast, and chooses how it is delivered:
-//!
-//! | | without an adapter | with an adapter |
-//! |---|---|---|
-//! | no history keeps it | [`LocalDelivery`](crate::worker::LocalDelivery) | `LocalDelivery`, and an envelope to the other nodes |
-//! | a history keeps it | [`Histories::append`] | the shared log, from which every node reads it, also this one |
+//! Checks a broadcast, and sends it on the path that `path.rs` chooses.
 //!
 //! An application may also broadcast a logout. That leaves this path at once, for `removing.rs`.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use wingbeat_phoenix::{EncodeError, IntoPayload, Payload, PayloadRef, Topic, events};
 
 use super::batch::{BatchError, check_log};
 use super::error::BroadcastError;
+use super::path::BroadcastPath;
 use super::{Histories, PubSub};
 use crate::access::Removal;
 use crate::cluster::{
@@ -21,7 +16,7 @@ use crate::cluster::{
     Subsystem, TooLarge,
 };
 use crate::delivery::{Broadcast, SubscriberId};
-use crate::history::{HistoryId, KeptBroadcast, now};
+use crate::history::{KeptBroadcast, now};
 
 /// Events that have a meaning for clients, so applications must not broadcast them. The events that nodes use among
 /// themselves ([`Subsystem`]) are reserved, too.
@@ -85,27 +80,25 @@ impl PubSub {
         if !self.has_started() && self.keep_until_start(topic, event, &payload, except)? {
             return Ok(None);
         }
-        if let Some((histories, history)) = self.history_keeping(topic, event) {
-            return self.append_to_history(histories, KeptBroadcast { history, topic, event, payload }, except);
+        match self.choose_path([(topic.as_str(), event)]) {
+            BroadcastPath::Local => {
+                self.telemetry().note_broadcast(topic, event, &payload);
+                self.local.fan_out(&self.local.new_broadcast(topic.clone(), event, payload, except))?;
+            }
+            BroadcastPath::Broker(cluster) => {
+                self.send_through_broker(cluster, &self.local.new_broadcast(topic.clone(), event, payload, except))?;
+            }
+            BroadcastPath::History { histories, history } => {
+                self.telemetry().note_broadcast(topic, event, &payload);
+                histories.append(KeptBroadcast { history, topic, event, payload }, except)?;
+            }
+            BroadcastPath::SharedLog { histories, history, driver, cluster } => {
+                self.telemetry().note_broadcast(topic, event, &payload);
+                let message = KeptBroadcast { history, topic, event, payload };
+                return self.append_to_log(histories, driver, cluster, &message, except).map(Some);
+            }
         }
-        self.send_without_history(&self.local.new_broadcast(topic.clone(), event, payload, except)).map(|()| None)
-    }
-
-    /// Gives a broadcast to the history of its topic, which delivers it.
-    fn append_to_history(
-        &self,
-        histories: &Arc<Histories>,
-        message: KeptBroadcast<'_>,
-        except: Option<SubscriberId>,
-    ) -> Result<Option<LogConfirmation>, BroadcastError> {
-        let KeptBroadcast { topic, event, payload, .. } = &message;
-        self.telemetry().note_broadcast(topic, event, payload);
-        let Some((driver, cluster)) = histories.driver().zip(self.cluster()) else {
-            // Without a cluster there is no shared log, and so no confirmation to wait for.
-            histories.append(message, except)?;
-            return Ok(None);
-        };
-        self.append_to_log(histories, driver, cluster, &message, except).map(Some)
+        Ok(None)
     }
 
     /// Queues a broadcast for the shared log.
@@ -128,14 +121,10 @@ impl PubSub {
     }
 
     /// Delivers a broadcast that no history keeps on this node, and sends it to the nodes that need it.
-    fn send_without_history(&self, broadcast: &Broadcast) -> Result<(), BroadcastError> {
+    fn send_through_broker(&self, cluster: &Cluster, broadcast: &Broadcast) -> Result<(), BroadcastError> {
         let topic = broadcast.topic();
         let event = broadcast.event();
         let payload = broadcast.payload();
-        let Some(cluster) = self.cluster() else {
-            self.telemetry().note_broadcast(topic, event, payload);
-            return Ok(self.local.fan_out(broadcast)?);
-        };
         let envelope = cluster.envelope(topic, event, payload.borrow())?;
         self.telemetry().note_broadcast(topic, event, payload);
 
@@ -164,16 +153,20 @@ impl PubSub {
 
     /// Fails if the node already knows that the broker would not take this broadcast now.
     pub(crate) fn check_broker(&self, topic: &Topic, event: &str, payload: &Payload) -> Result<(), BroadcastError> {
-        let Some(cluster) = self.cluster() else { return Ok(()) };
         let bytes = Envelope::size(self.node_name(), topic, event, payload.borrow());
-        TooLarge::check("a broadcast", bytes, cluster.adapter().max_envelope_bytes())?;
-        if let Some((histories, _)) = self.history_keeping(topic, event)
-            && let Some(driver) = histories.driver()
-        {
-            TooLarge::check("a broadcast", bytes, histories.feed().max_entry_bytes())?;
-            check_log(cluster, driver).map_err(|error| AdapterError::Engine(error.into()))?;
-        } else if !self.is_connected() {
-            return Err(AdapterError::Engine(BatchError::BrokerAway.into()).into());
+        match self.choose_path([(topic.as_str(), event)]) {
+            BroadcastPath::Local | BroadcastPath::History { .. } => {}
+            BroadcastPath::Broker(cluster) => {
+                TooLarge::check("a broadcast", bytes, cluster.adapter().max_envelope_bytes())?;
+                if !self.is_connected() {
+                    return Err(AdapterError::Engine(BatchError::BrokerAway.into()).into());
+                }
+            }
+            BroadcastPath::SharedLog { histories, driver, cluster, .. } => {
+                TooLarge::check("a broadcast", bytes, cluster.adapter().max_envelope_bytes())?;
+                TooLarge::check("a broadcast", bytes, histories.feed().max_entry_bytes())?;
+                check_log(cluster, driver).map_err(|error| AdapterError::Engine(error.into()))?;
+            }
         }
         Ok(())
     }
@@ -212,12 +205,6 @@ impl PubSub {
         }
         let envelope = cluster.envelope(topic, event, payload.borrow())?;
         Ok(cluster.adapter().direct_broadcast(node, topic, envelope)?)
-    }
-
-    /// The history that keeps this broadcast, if there is one.
-    pub(super) fn history_keeping(&self, topic: &str, event: &str) -> Option<(&Arc<Histories>, HistoryId)> {
-        let histories = self.histories()?;
-        Some((histories, histories.feed().patterns().find_keeping(topic, event)?))
     }
 
     /// Warns once if this node has no adapter, and an adapter would refuse to send `messages` together. Otherwise the

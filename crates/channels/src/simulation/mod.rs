@@ -44,7 +44,7 @@ const CASES: [&str; 6] = [
 
 /// Runs one schedule, and returns the cases that it has reached. `Err` says which rule was broken.
 async fn run(seed: u64) -> Result<BTreeSet<&'static str>, String> {
-    let endpoint = Endpoint::new(Config::new()).with_presence_shards(1);
+    let endpoint = crate::hooks::shard_presence(Endpoint::new(Config::new()), 1);
     let endpoint = endpoint.with_history(SimulatedTopic::History.topic(), History::new().with_max_messages(10_000));
     let shared = Arc::new(Mutex::new(OrderWorld::new(seed)));
     let endpoint = TestEndpoint::start(endpoint.with_state(shared.clone()).socket::<IndexedSocket>("/socket"));

@@ -66,7 +66,6 @@ pub struct MountOptions {
     ///
     /// Default: 10,000,000. Above the limit, the server closes the connection with code 1009.
     pub max_frame_size: usize,
-    pub(crate) validate_utf8: bool,
     /// How many malformed messages a client can send before the server closes the connection.
     ///
     /// Default: 0, as in Phoenix. Up to the limit, the server replies with the error `malformed message`. After that,
@@ -149,7 +148,6 @@ pub struct MountOptions {
     ///
     /// Default: info. A rejected renewal is logged at info, unless this level is more severe or `None`.
     pub log: Option<Level>,
-    pub(crate) transport_log: Option<Level>,
     pub(crate) drainer: Drainer,
     /// Whether the mount serves server-sent events, see [`with_sse`](Self::with_sse). Default: no.
     pub(crate) sse: bool,
@@ -183,7 +181,6 @@ impl Default for MountOptions {
             subprotocols: None,
             timeout: Some(DEFAULT_TIMEOUT),
             max_frame_size: 10_000_000,
-            validate_utf8: true,
             max_malformed: 0,
             tells_payload_errors: false,
             max_channels_per_transport: 100,
@@ -205,7 +202,6 @@ impl Default for MountOptions {
             has_plain_joins: false,
             tells_revocations: true,
             log: Some(Level::INFO),
-            transport_log: None,
             drainer: Drainer::default(),
             sse: false,
             session: None,
@@ -360,14 +356,6 @@ impl MountOptions {
         Self { max_frame_size, ..self }
     }
 
-    /// Sets whether the server checks that text is UTF-8 before it decodes the JSON. Default: `true`, and invalid text
-    /// closes the connection with 1007. Without the check, such text counts as a [malformed
-    /// message](Self::max_malformed).
-    #[must_use]
-    pub fn with_validate_utf8(self, validate_utf8: bool) -> Self {
-        Self { validate_utf8, ..self }
-    }
-
     /// Sets how many [malformed messages](Self::max_malformed) a client can send before it's disconnected. Default: 0.
     #[must_use]
     pub fn with_max_malformed(self, max_malformed: u32) -> Self {
@@ -492,12 +480,6 @@ impl MountOptions {
         Self { log, ..self }
     }
 
-    /// Sets the log level for requests to this mount. Secrets are masked. Default: `None`, which disables this logging.
-    #[must_use]
-    pub fn with_transport_log(self, transport_log: Option<Level>) -> Self {
-        Self { transport_log, ..self }
-    }
-
     /// Whether a page of any site could act for a logged-in user: the mount has sessions, but checks neither the origin
     /// nor a CSRF token. The endpoint does not start then.
     pub(crate) fn is_unguarded(&self) -> bool {
@@ -523,7 +505,6 @@ impl MountOptions {
             // Closes an idle connection with 1002, as Phoenix's web server Bandit does. After the code 1000, phoenix.js
             // would not reconnect.
             .with_idle_close(CloseCode::PROTOCOL_ERROR)
-            .with_checked_text(self.validate_utf8)
             .with_check_origin(self.check_origin.clone())
     }
 }

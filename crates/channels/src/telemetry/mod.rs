@@ -32,7 +32,7 @@ pub use observer::{ObservedConnect, ObservedJoin, ObservedLimit, ObservedPush, O
 pub(crate) use peer::{NamedClient, PeerIp, client_span, logged_id};
 pub use tally::ChannelStats;
 pub(crate) use tally::Tally;
-pub(crate) use watch::{ConnectWatch, Watch, WatchedChannel, note_request};
+pub(crate) use watch::{ConnectWatch, Watch, WatchedChannel};
 use wingbeat_base::LogThrottle;
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::Closed;

@@ -7,10 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::instrument::{Instrument, Instrumented};
 use tracing::{Level, Span};
-use wingbeat_base::escaped::Escaped;
 use wingbeat_phoenix::{Payload, PayloadRef, RefBuf, Serializer, Topic};
-use wingbeat_transport::mount::Request;
-use wingbeat_transport::observer::Redaction;
 use wingbeat_transport::workers::ConnectionId;
 
 use crate::params::Params;
@@ -22,14 +19,6 @@ use crate::telemetry::{PeerIp, Telemetry, filter, logged_id, story};
 
 /// The prefix of Phoenix's own topics, which are not logged.
 const OWN_TOPICS: &str = "phoenix";
-
-/// Logs a request to a mount, if the mount has a level for that.
-pub(crate) fn note_request(level: Option<Level>, request: &Request, redaction: &Redaction) {
-    if let Some(level) = enabled(level) {
-        let target = Escaped(redaction.target(&request.head.uri, &request.path_params));
-        log_at!(level, peer = PeerIp::new(request.peer_addr).field(), "{} {target}", request.head.method);
-    }
-}
 
 /// Measures one call of `connect`, and reports its result. `socket` is the name of the socket's type.
 pub(crate) struct ConnectWatch<'a> {

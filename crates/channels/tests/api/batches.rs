@@ -7,6 +7,7 @@ use wingbeat_channels::pubsub::{Adapter, Hub};
 use wingbeat_channels::{History, LongPollOptions, MountOptions, Payload};
 use wingbeat_testkit::{block_on, eventually};
 use wingbeat_transport::Drain;
+use wingbeat_transport::hooks::set_max_inbox_commands;
 
 use super::*;
 use crate::support::poller::Poller;
@@ -150,7 +151,7 @@ fn one_invalid_message_stops_all() {
 #[test]
 fn an_inbox_with_little_space_takes_all_and_a_full_one_stops_all() {
     let mut config = config();
-    config.transport = config.transport.with_max_inbox_commands(200);
+    set_max_inbox_commands(&mut config.transport, 200);
     let node = Node::start(with_history(config));
     let mut clients = [(); 2].map(|()| node.join(MIXED));
     let stopped = stop_worker(&node);

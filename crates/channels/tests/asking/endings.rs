@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use wingbeat_channels::hooks::memory_client;
 use wingbeat_channels::testing::{TestChannel, assert_push, assert_reply, refute_push};
 use wingbeat_channels::{AskError, Config, MountOptions, Reason, Reply};
+use wingbeat_transport::hooks::set_max_inbox_commands;
 use wingbeat_transport::{CloseCode, Drain};
 
 use super::{ENDED, Scene, events, next_id, ok};
@@ -195,7 +196,7 @@ async fn the_question_of_a_task_fails_with_its_join() {
 #[tokio::test(start_paused = true)]
 async fn a_full_inbox_refuses_a_question_and_the_channel_continues() {
     let mut config = Config::new();
-    config.transport = config.transport.with_max_inbox_commands(64);
+    set_max_inbox_commands(&mut config.transport, 64);
     let scene = Scene::start_with(config, MountOptions::new(), json!({})).await;
     let doc = scene.join("doc:1").await;
     // Fill the worker's inbox. The worker runs only inside the test kit's functions, so it takes no command meanwhile.

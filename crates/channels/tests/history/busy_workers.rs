@@ -3,6 +3,7 @@
 use std::sync::{Arc, Barrier};
 
 use wingbeat_testkit::block_on;
+use wingbeat_transport::hooks::set_max_inbox_commands;
 
 use super::*;
 use crate::support::broker::Broker;
@@ -32,7 +33,7 @@ fn member(server: &TestServer) -> Client {
 #[test]
 fn logged_messages_do_not_fill_the_inbox_of_a_busy_worker() {
     let mut config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
-    config.transport = config.transport.with_max_inbox_commands(64);
+    set_max_inbox_commands(&mut config.transport, 64);
     let endpoint = Endpoint::new(config).socket::<User>("/socket").with_history("chat:*", History::new());
     let server =
         TestServer { handle: endpoint.handle(), running: Started::of(endpoint.start(not_found()).expect("a port")) };

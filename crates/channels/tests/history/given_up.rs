@@ -78,7 +78,7 @@ fn a_full_queue_of_a_single_node_is_a_gap_each_time() {
     let endpoint = Endpoint::new(config).socket::<User>("/socket").with_history("chat:*", History::new());
     let handle = endpoint.handle();
     // Behind axum, each new client is on the next worker.
-    let (router, running) = endpoint.router().expect("workers");
+    let (router, running) = endpoint.attach(axum::Router::new()).expect("workers");
     let running = Started::in_real_time(running);
     let (address, _axum) =
         Background::listen(|listener| async { axum::serve(listener, router).await.expect("it serves") });

@@ -9,6 +9,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
+use wingbeat_channels::hooks::shard_presence;
 use wingbeat_channels::online::{Change, Reporter, Retry};
 use wingbeat_channels::pubsub::Hub;
 use wingbeat_channels::testing::{TestEndpoint, TestSocket};
@@ -130,7 +131,7 @@ impl World {
         let endpoint = Endpoint::new(Config::new())
             .socket_with::<User>("/socket", MountOptions::new().with_timeout(None).with_drainer(self.drainer.clone()))
             .with_online(OFFLINE_AFTER, caller);
-        let endpoint = TestEndpoint::start(with(endpoint.with_presence_shards(1), adapter.clone()));
+        let endpoint = TestEndpoint::start(with(shard_presence(endpoint, 1), adapter.clone()));
         self.nodes.insert(node, Node { endpoint, adapter, sockets: Vec::new() });
         node
     }

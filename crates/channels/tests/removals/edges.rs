@@ -13,6 +13,7 @@ use wingbeat_channels::{
     PresenceOptions, RateLimits, RawEvent, Reason, Refusal, Routes, Socket, Topic,
 };
 use wingbeat_transport::CloseCode;
+use wingbeat_transport::hooks::set_max_inbox_commands;
 
 use crate::support::faulty_adapter::FaultyAdapter;
 
@@ -68,7 +69,7 @@ impl Channel for Slow {
 
 fn endpoint(notes: &Notes) -> Endpoint<Notes> {
     let mut config = Config::new();
-    config.transport = config.transport.with_max_inbox_commands(64);
+    set_max_inbox_commands(&mut config.transport, 64);
     let options =
         MountOptions::new().with_shutdown_grace(3600 * SECOND).with_rate_limits(RateLimits::none()).with_timeout(None);
     let endpoint = Endpoint::new(config).with_state(notes.clone()).socket_with::<User>("/socket", options);

@@ -77,7 +77,7 @@ impl Site {
         }
         let handle = endpoint.handle();
         let (running, address, axum) = if way == Way::Axum {
-            let (router, running) = endpoint.router::<()>().unwrap();
+            let (router, running) = endpoint.attach(axum::Router::<()>::new()).unwrap();
             let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
             let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
             let address = listener.local_addr().unwrap();

@@ -36,7 +36,14 @@ pub(crate) const H2: &[u8] = b"h2";
 /// The ALPN name of HTTP/1.1 (RFC 7301 §6).
 pub(crate) const HTTP_11: &[u8] = b"http/1.1";
 
-/// Options for reaching a server: its addresses, proxies, TLS, and the timeout of each connection step.
+/// Long enough for the system's resolver to try all its nameservers. The resolver normally gives up sooner.
+const LOOKUP_TIMEOUT: Duration = Duration::from_mins(2);
+/// How long each proxy may take to connect to the next hop.
+const PROXY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Options for reaching a server: its addresses, proxies, TLS, and the timeouts for connecting and for TLS.
+///
+/// A DNS lookup always times out after 2 minutes, and each proxy has 10 s to connect to the next hop.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct DialOptions {
@@ -46,9 +53,7 @@ pub struct DialOptions {
     pub(crate) unix_socket: Option<PathBuf>,
     pub(crate) addresses: Vec<SocketAddr>,
     pub(crate) connector: Option<Connector>,
-    pub(crate) lookup_timeout: Duration,
     pub(crate) connect_timeout: Duration,
-    pub(crate) proxy_timeout: Duration,
     pub(crate) tls_timeout: Duration,
     pub(crate) takes_turns: bool,
 }
@@ -112,19 +117,6 @@ impl DialOptions {
         Self { connector: Some(Connector::new(connect)), ..self }
     }
 
-    /// Sets the timeout of the DNS lookup. Default: 2 min, so that the system's resolver can try all its nameservers.
-    /// The resolver normally gives up sooner.
-    #[must_use]
-    pub fn with_lookup_timeout(self, lookup_timeout: Duration) -> Self {
-        Self { lookup_timeout, ..self }
-    }
-
-    /// Sets the timeout for each proxy to connect to the next hop. Default: 10 s.
-    #[must_use]
-    pub fn with_proxy_timeout(self, proxy_timeout: Duration) -> Self {
-        Self { proxy_timeout, ..self }
-    }
-
     /// Sets the total timeout for connecting, shared by all of the server's addresses. Default: 10 s.
     #[must_use]
     pub fn with_connect_timeout(self, connect_timeout: Duration) -> Self {
@@ -171,9 +163,7 @@ impl Default for DialOptions {
             unix_socket: None,
             addresses: Vec::new(),
             connector: None,
-            lookup_timeout: Duration::from_secs(2 * 60),
             connect_timeout: Duration::from_secs(10),
-            proxy_timeout: Duration::from_secs(10),
             tls_timeout: Duration::from_secs(10),
             takes_turns: false,
         }
@@ -236,7 +226,7 @@ async fn run_steps(
         }
         let (host, port) = proxy_target(proxies.get(index + 1).copied(), uri, options);
         on_step(Step::Proxy);
-        stream = within(Step::Proxy, options.proxy_timeout, proxy.connect_to(stream, &host, port)).await?;
+        stream = within(Step::Proxy, PROXY_TIMEOUT, proxy.connect_to(stream, &host, port)).await?;
     }
     if !uri.is_secure() {
         return Ok(Dialed { stream, tcp, protocol: None, address_lock });
@@ -297,7 +287,7 @@ async fn first_hop(
     let addresses = if proxy.is_some() || options.addresses.is_empty() {
         on_step(Step::Lookup);
         let lookup = io_step(Step::Lookup, lookup::FOR_CLIENTS.lookup(host, port));
-        within(Step::Lookup, options.lookup_timeout, lookup).await?
+        within(Step::Lookup, LOOKUP_TIMEOUT, lookup).await?
     } else {
         options.addresses.clone()
     };
@@ -341,14 +331,4 @@ pub(crate) async fn within<T>(
     work: impl Future<Output = Result<T, ConnectError>>,
 ) -> Result<T, ConnectError> {
     timeout(limit, work).await.unwrap_or(Err(ConnectError::TimedOut { step, limit }))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_lookup_has_time_for_all_nameservers() {
-        assert_eq!(DialOptions::default().lookup_timeout, Duration::from_secs(120));
-    }
 }

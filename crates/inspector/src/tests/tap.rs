@@ -24,7 +24,7 @@ impl Handler for Echo {
 
 fn serve() -> (Running, Recorder) {
     let recorder = Recorder::new(RecorderOptions::default());
-    let options = SocketOptions::default().with_deflate(DeflateConfig::default().with_min_bytes(100));
+    let options = SocketOptions::default().with_deflate(DeflateConfig::default());
     let config = Config::default().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
     let server = Server::new(config).handler("/echo", options, |_| Ok(Echo));
     let server = server.with_observer(Arc::new(Tap::new(recorder.clone(), None)));
@@ -49,7 +49,7 @@ async fn ended(recorder: &Recorder) -> (Connection, Vec<Frame>) {
 async fn cl_in1_a_proxy_and_a_look_from_inside_see_the_same() {
     let (running, inside) = serve();
     let proxy = RunningProxy::to(&format!("ws://{}", running.local_addr())).await;
-    let options = ConnectOptions::default().with_deflate(DeflateConfig::default().with_min_bytes(100));
+    let options = ConnectOptions::default().with_deflate(DeflateConfig::default());
     let mut client = WebSocket::connect(&proxy.url("/echo"), &options).await.unwrap();
     let long = "over and over ".repeat(100);
     for text in ["hello", &long, "{\"token\":\"abc\"}"] {

@@ -4,6 +4,7 @@
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
+use wingbeat_channels::hooks::set_max_delta_size;
 use wingbeat_channels::presence::{PresenceDiff, PresenceOptions, Presences, ReplicationOptions, Tracker};
 use wingbeat_channels::{Config, Endpoint, EndpointHandle, Running, not_found};
 use wingbeat_client::CloseCode;
@@ -40,10 +41,10 @@ impl Node {
     async fn start(adapter: Redis) -> Self {
         let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
         let (sender, diffs) = mpsc::unbounded_channel();
-        // With `with_max_delta_size(1)`, a shard of presence forgets all its removals but the last. The down period is
-        // long, because no node of these tests crashes, so none may count as down.
-        let replication =
-            ReplicationOptions::fast().with_max_delta_size(1).with_down_period(10 * PATIENCE, 20 * PATIENCE);
+        // The down period is long, because no node of these tests crashes, so none may count as down.
+        let mut replication = ReplicationOptions::fast().with_down_period(10 * PATIENCE, 20 * PATIENCE);
+        // A shard of presence forgets all its removals but the last.
+        set_max_delta_size(&mut replication, 1);
         let endpoint = Endpoint::new(config.with_secret_key_base("a secret of the tests, long enough"))
             .with_adapter(adapter)
             .with_presence_replication(replication)

@@ -20,7 +20,7 @@ use callback::Interruption;
 use replies::ReplyBatch;
 use wingbeat_channels::hooks;
 use wingbeat_channels::pubsub::BoxFuture;
-use wingbeat_transport::workers::TaskGuard;
+use wingbeat_transport::hooks::TaskGuard;
 
 use crate::audience::Audience;
 use crate::cluster::ownership::RoomOwnership;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, advance, sleep};
+use wingbeat_channels::hooks::shard_presence;
 use wingbeat_channels::pubsub::{Inbound, InboundError};
 use wingbeat_channels::testing::{TestEndpoint, TestSocket};
 use wingbeat_channels::{Config, DrainOptions, Drainer, Endpoint, MountOptions};
@@ -62,7 +63,7 @@ impl BoardNode {
         // The drain closes all connections in one batch. The time between two batches would be random, and the seed
         // does not determine it.
         let drainer = Drainer::new(DrainOptions::default().with_batches(usize::MAX, Duration::ZERO));
-        let endpoint = Endpoint::new(setup.config.clone()).with_presence_shards(1).with_state(id);
+        let endpoint = shard_presence(Endpoint::new(setup.config.clone()), 1).with_state(id);
         let mut endpoint = endpoint.socket_with::<BoardSocket>("/socket", MountOptions::new().with_drainer(drainer));
         if setup.has_adapter {
             endpoint = endpoint.with_adapter(FaultyAdapter { node: id, name });

@@ -50,7 +50,7 @@ mod tests {
         assert_eq!(pools.find(DeflateConfig::DEFAULT), first);
         assert_eq!(*pools.get(second).config(), DeflateConfig::DEFAULT.with_level(1));
         for bytes in 0..300 {
-            pools.find(DeflateConfig::DEFAULT.with_min_bytes(bytes));
+            pools.find(wingbeat_websocket::hooks::compress_from(bytes, DeflateConfig::DEFAULT));
         }
         assert_eq!(pools.0.len(), 255);
     }

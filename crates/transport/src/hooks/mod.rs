@@ -1,11 +1,14 @@
 //! The hooks for the other crates of Wingbeat. Applications must not use them: they may change in any release.
 //!
-//! This file has the types and functions. The other files add hidden methods to public types.
+//! This file has the types and functions, and `test_limits` has those for tests. The other files add hidden methods to
+//! public types.
 
 mod connection;
 mod server;
+mod test_limits;
 mod workers;
 
+pub use self::test_limits::{set_congested_bytes, set_deflate_budget, set_max_inbox_commands, set_read_buffer_bytes};
 pub use crate::budget::{ClientCharge, InputCharge, Newcomer, QueueAccount, QueueCharge, ServerMemory};
 pub use crate::clock::timeout;
 pub use crate::mount::http_mount::{BodyError, HttpAnswer, HttpMount, RequestBody, ResponseBody};
@@ -21,3 +24,4 @@ pub use crate::stream::memory::SharedMessage;
 pub use crate::system::at_exit;
 pub use crate::worker::client_log::ResponseSocketId;
 pub use crate::worker::own_task::OwnTask;
+pub use crate::worker::task_guard::TaskGuard;

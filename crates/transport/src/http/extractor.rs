@@ -26,7 +26,7 @@ use crate::recv_loop::axum_socket::AxumSocket;
 use crate::recv_loop::websocket::WebSocket;
 
 const NOT_ATTACHED: &str = "WebSocketUpgrade found no Wingbeat server for this route. After you have added the route, \
-    call `let (app, running) = endpoint.attach(app)?;` instead of `Endpoint::router` or `Endpoint::into_service`. \
+    call `let (app, running) = endpoint.attach(app)?;` instead of `Endpoint::into_service`. \
     Without channels, call `Server::attach`";
 
 const NOT_UPGRADABLE: &str = "WebSocketUpgrade expected a request from a connection that hyper can upgrade. In a test, \

@@ -51,8 +51,6 @@ struct FeedWriter {
     feed: Box<BodyFeed>,
     /// The in-memory connection that supplies the body has ended: [`BodyFeed::closed`] has finished.
     is_closed: bool,
-    /// Whether the client may close its sending side and still get the response.
-    half_close: bool,
 }
 
 impl FedResponse {
@@ -75,7 +73,7 @@ impl FedResponse {
     }
 
     /// Writes the response in a new task, which takes much less memory than hyper's task for the connection.
-    pub(super) fn spawn(self, io: RewoundStream, mut permit: HttpPermit, half_close: bool) {
+    pub(super) fn spawn(self, io: RewoundStream, mut permit: HttpPermit) {
         // Drop the connection if hyper's last write was blocked. The client has then pipelined its requests, and the
         // unwritten part of an earlier response was lost with hyper's buffer.
         if io.is_blocked {
@@ -84,7 +82,7 @@ impl FedResponse {
         let Ok(stream) = with_limits(io.stream) else { return };
         permit.uncount();
         let Self { head, feed, is_chunked, socket_id } = self;
-        let mut writer = FeedWriter { stream, feed, is_closed: false, half_close };
+        let mut writer = FeedWriter { stream, feed, is_closed: false };
         tokio::spawn(async move {
             if let Err(error) = writer.respond(head, is_chunked).await {
                 let socket_id = socket_id.as_ref().map(|ResponseSocketId(id)| id.as_str());
@@ -133,10 +131,7 @@ impl FeedWriter {
     fn poll_piece(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Option<bytes::Bytes>>> {
         let piece = (self.feed.poll_piece)(cx);
         // The read of one byte only tests the connection: data, the end of the stream and an error all make it ready.
-        if piece.is_pending()
-            && !self.half_close
-            && Pin::new(&mut self.stream).poll_read(cx, &mut ReadBuf::new(&mut [0])).is_ready()
-        {
+        if piece.is_pending() && Pin::new(&mut self.stream).poll_read(cx, &mut ReadBuf::new(&mut [0])).is_ready() {
             return Poll::Ready(Err(ErrorKind::ConnectionAborted.into()));
         }
         piece.map(Ok)

@@ -59,7 +59,9 @@ impl HttpContext {
         io.writes_at_once = true;
         let config = &self.server.config;
         let mut builder = Builder::new();
-        builder.half_close(config.half_close).keep_alive(source.reserve_cause.is_none());
+        // hyper treats a client that has closed its sending side as disconnected. This cancels the work for its request,
+        // and keeps a long poll from handing over messages that nobody will read.
+        builder.keep_alive(source.reserve_cause.is_none());
         builder.timer(IdleTimer::default());
         builder.header_read_timeout(config.http_idle_timeout.min(self.max_idle_timeout(&permit)));
         // Limit hyper's read buffer: hyper never shrinks it, so an idle connection keeps the size that its largest
@@ -99,7 +101,7 @@ impl Http1Connection {
         if let Some(permit) = self.permit.lock().take()
             && let Some(parts) = connection.into_parts()
         {
-            fed.spawn(parts.io.into_inner(), permit, self.context.server.config.half_close);
+            fed.spawn(parts.io.into_inner(), permit);
         }
     }
 

@@ -17,6 +17,7 @@ pub struct Drain {
     pub(crate) batch: usize,
     pub(crate) interval: Duration,
     pub(crate) within: Duration,
+    pub(crate) spread: Duration,
 }
 
 impl Default for Drain {
@@ -27,6 +28,7 @@ impl Default for Drain {
             batch: 100,
             interval: Duration::from_millis(100),
             within: Duration::from_secs(30),
+            spread: Duration::ZERO,
         }
     }
 }
@@ -36,6 +38,11 @@ impl Drain {
     #[must_use]
     pub fn within(&self) -> Duration {
         self.within
+    }
+
+    /// The longest time that the spread and the drain after it take together.
+    pub(crate) fn total_time(&self) -> Duration {
+        self.spread.saturating_add(self.within)
     }
 
     /// How many of `total` connections to close at once, if the [`Drainer`] lets the server enlarge its batches so that
@@ -74,11 +81,17 @@ impl Drain {
         /// - After half of this time, the server closes all remaining connections, including those whose receive loops
         ///   are still working through earlier messages.
         /// - After three quarters, it ends the handlers of clients that haven't answered the Close.
-        /// - At the timeout, it drops any connections that are left, cancels unfinished
-        ///   [tasks](crate::workers::TaskGuard), and logs how many there were.
+        /// - At the timeout, it drops any connections that are left, cancels unfinished callbacks, and logs how many
+        ///   there were.
         ///
         /// An endpoint with an adapter can take up to 1 s longer to [send its last broadcasts](crate::Running::drain).
         fn with_within(within: Duration);
+        /// Closes the connections evenly over `spread` before the usual drain begins. Default: zero.
+        ///
+        /// Use this option if your other servers can't absorb all the reconnecting clients within a few seconds. During
+        /// that time, the server accepts no new connections, but serves the open ones. It stops at most the
+        /// [timeout](Self::with_within) after `spread` has passed, including the wait for its last broadcasts.
+        fn with_spread(spread: Duration);
     }
 }
 

@@ -13,6 +13,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use wingbeat_websocket::CloseCode;
+use wingbeat_websocket::deflate::DeflateBudget;
 
 use crate::options::drain::Drainer;
 use crate::output::policy::OutputLimits;
@@ -23,7 +24,7 @@ pub use crate::options::origin::{CheckOrigin, OriginError, OriginPattern};
 pub use crate::options::rate_limit::{RateLimit, RateLimitAction};
 pub use crate::output::policy::WhenFull;
 pub use wingbeat_websocket::Limits;
-pub use wingbeat_websocket::deflate::{Compression, DeflateBudget, DeflateConfig, DeflateParams};
+pub use wingbeat_websocket::deflate::{Compression, DeflateConfig, DeflateParams};
 
 /// The limits and features of a plain WebSocket connection.
 ///
@@ -64,22 +65,12 @@ pub struct SocketOptions {
     pub(crate) check_origin: CheckOrigin,
     /// Without one, the argument of `Running::drain` decides how these connections are closed.
     pub(crate) drainer: Option<Arc<dyn Drainer>>,
-    queue_limit: QueueLimit,
+    /// Whether the application has set the size of the output queue, which a burst must then not exceed.
+    is_output_limit_hard: bool,
     pub(crate) pings: Pings,
     pub(crate) close_timeout: Duration,
     pub(crate) is_for_channels: bool,
     pub(crate) reads_during_bursts: bool,
-}
-
-/// Whether a burst may exceed the size of the output queue.
-#[derive(Clone, Copy, Debug)]
-enum QueueLimit {
-    /// A burst may add `DEFAULT_BURST_BYTES`.
-    Soft,
-    /// No burst may exceed the size.
-    Hard,
-    /// A burst may add this many bytes, whatever the size of the queue.
-    Burst(usize),
 }
 
 /// Which Pings the server sends to a silent peer.
@@ -95,9 +86,11 @@ pub(crate) enum Pings {
 pub(crate) const DEFAULT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// 16 MiB of payloads, plus space for the topic, event and frame header around each, and for other messages that are
 /// sent meanwhile.
-const DEFAULT_BURST_BYTES: usize = 24 << 20;
+const BURST_BYTES: usize = 24 << 20;
+/// A connection whose socket accepts no more data is congested if more than this is queued.
+const CONGESTED_BYTES: usize = 64 << 10;
 
-/// The default budget for context takeover, shared by all mounts without their own.
+/// The budget for context takeover, which all mounts share.
 pub(crate) static DEFLATE_BUDGET: LazyLock<Arc<DeflateBudget>> =
     LazyLock::new(|| Arc::new(DeflateBudget::new(256 << 20)));
 
@@ -113,7 +106,7 @@ impl Default for SocketOptions {
             max_output_bytes: 1 << 20,
             max_output_messages: 1024,
             when_full: WhenFull::Close,
-            congested_bytes: 64 << 10,
+            congested_bytes: CONGESTED_BYTES,
             deflate: None,
             deflate_budget: DEFLATE_BUDGET.clone(),
             has_control_frames: false,
@@ -121,7 +114,7 @@ impl Default for SocketOptions {
             checks_text: true,
             check_origin: CheckOrigin::SameHost,
             drainer: None,
-            queue_limit: QueueLimit::Soft,
+            is_output_limit_hard: false,
             pings: Pings::BeforeIdleTimeout,
             close_timeout: Duration::from_secs(5),
             is_for_channels: false,
@@ -138,14 +131,7 @@ impl SocketOptions {
 
     /// How many bytes a burst may add to a full output queue.
     pub(crate) fn burst_bytes(&self) -> usize {
-        if self.when_full != WhenFull::Close {
-            return 0;
-        }
-        match self.queue_limit {
-            QueueLimit::Soft => DEFAULT_BURST_BYTES,
-            QueueLimit::Hard => 0,
-            QueueLimit::Burst(bytes) => bytes,
-        }
+        if self.when_full != WhenFull::Close || self.is_output_limit_hard { 0 } else { BURST_BYTES }
     }
 
     /// Sets your own Ping interval and timeout, or turns Pings off.
@@ -171,8 +157,7 @@ impl SocketOptions {
     /// Sets a hard limit on a connection's output queue, in bytes of memory and in messages.
     ///
     /// By default, the limit is soft: the queue holds 1 MiB or 1,024 messages, and a burst can add another 24 MiB. Once
-    /// you call this method, bursts can't exceed the limit unless you also call
-    /// [`with_max_burst_bytes`](Self::with_max_burst_bytes). [`with_when_full`](Self::with_when_full) controls what
+    /// you call this method, bursts can't exceed the limit. [`with_when_full`](Self::with_when_full) controls what
     /// happens at the limit.
     ///
     /// To limit the memory of all queues combined, use
@@ -189,20 +174,7 @@ impl SocketOptions {
     /// - Slow clients are using more than a quarter of the output budget.
     #[must_use]
     pub fn with_max_output(self, max_output_bytes: usize, max_output_messages: usize) -> Self {
-        let queue_limit = match self.queue_limit {
-            QueueLimit::Soft | QueueLimit::Hard => QueueLimit::Hard,
-            burst @ QueueLimit::Burst(_) => burst,
-        };
-        Self { max_output_bytes, max_output_messages, queue_limit, ..self }
-    }
-
-    /// Sets how many bytes a burst can add to a full output queue.
-    ///
-    /// Default: 24 MiB, or 0 if you set a hard limit with [`with_max_output`](Self::with_max_output). Above this limit,
-    /// [`WhenFull::Close`] closes the connection.
-    #[must_use]
-    pub fn with_max_burst_bytes(self, max_burst_bytes: usize) -> Self {
-        Self { queue_limit: QueueLimit::Burst(max_burst_bytes), ..self }
+        Self { max_output_bytes, max_output_messages, is_output_limit_hard: true, ..self }
     }
 
     setters! {
@@ -285,18 +257,13 @@ impl SocketOptions {
         /// Sets what happens to a message that doesn't fit in the output queue. Default: [`WhenFull::Close`], which
         /// closes the connection with 1013.
         fn with_when_full(when_full: WhenFull);
-        /// Sets the number of queued bytes above which a connection counts as
-        /// [congested](crate::Context::is_congested). Default: 64 KiB.
-        fn with_congested_bytes(congested_bytes: usize);
         /// Enables compression for clients that offer permessage-deflate (RFC 7692).
         ///
         /// Default: no compression. If your messages contain secrets, read [`Compression::Never`] first.
-        fn with_deflate(deflate: DeflateConfig);
-        /// Sets how much memory all connections combined can use for context takeover.
         ///
-        /// By default, the whole process shares one budget: a sixteenth of its memory, but at least 16 MiB and at most
-        /// 256 MiB. When the budget is used up, new connections compress without context takeover.
-        fn with_deflate_budget(deflate_budget: Arc<DeflateBudget>);
+        /// All connections of the process share one budget for context takeover: a sixteenth of its memory, but at least
+        /// 16 MiB and at most 256 MiB. When the budget is used up, new connections compress without context takeover.
+        fn with_deflate(deflate: DeflateConfig);
         /// Sets whether [`WebSocket::recv_any`](crate::WebSocket::recv_any) also returns Pings and Pongs. Default:
         /// `false`.
         fn with_control_frames(has_control_frames: bool);

@@ -125,9 +125,9 @@ impl Running {
 
     /// Stops accepting connections, closes all open ones immediately, and stops the server.
     ///
-    /// Clients receive `code` and `reason`. The server waits up to `within` for connections and
-    /// [tasks](crate::workers::TaskGuard) to finish, and then drops the rest. As in a [drain](Self::drain), sending the
-    /// last broadcasts to a broker can take 1 s longer.
+    /// Clients receive `code` and `reason`. The server waits up to `within` for connections and their callbacks to
+    /// finish, and then drops the rest. As in a [drain](Self::drain), sending the last broadcasts to a broker can take 1
+    /// s longer.
     ///
     /// If you drop the future after polling it, the server still shuts down.
     pub async fn shutdown(mut self, code: CloseCode, reason: &str, within: Duration) {
@@ -139,8 +139,8 @@ impl Running {
     /// Shuts the server down gracefully.
     ///
     /// The server stops accepting connections and closes the open ones in batches, with the code set in `drain`.
-    /// Messages sent before a Close frame are written first. Once the clients have answered and all
-    /// [tasks](crate::workers::TaskGuard) have finished, the workers stop.
+    /// Messages sent before a Close frame are written first. Once the clients have answered and all callbacks have
+    /// finished, the workers stop.
     ///
     /// If you drop the future after polling it, the drain continues. You can then call [`shutdown`](Self::shutdown) to
     /// close the remaining connections immediately.
@@ -161,21 +161,7 @@ impl Running {
     /// broadcasts. It waits for the rest of the timeout, or for up to 1 s if no time is left.
     pub async fn drain(&mut self, drain: Drain) {
         self.release_runtimes();
-        self.order(drain.within, |server| server.begin_drain(drain));
-        self.wait().await;
-    }
-
-    /// Stops accepting connections, closes the open ones evenly over `time`, and then [drains](Self::drain).
-    ///
-    /// Use this method if your other servers can't absorb all the reconnecting clients within a few seconds. The server
-    /// stops at most [`drain.within()`](Drain::within) after `time` has passed, including the wait for its last
-    /// broadcasts.
-    pub async fn drain_over(&mut self, time: Duration, drain: Drain) {
-        if time.is_zero() {
-            return self.drain(drain).await;
-        }
-        self.release_runtimes();
-        self.order(time + drain.within, |server| server.begin_spread(time, drain));
+        self.order_drain(drain);
         self.wait().await;
     }
 
@@ -213,9 +199,9 @@ impl Running {
         if let Some(runtimes) = &self.server.kept_runtimes {
             runtimes.handle_use();
         }
-        let within = drain.within;
-        self.order(within, |server| server.begin_drain(drain));
-        wait_for_workers(within, self.wait()).await;
+        let total_time = drain.total_time();
+        self.order_drain(drain);
+        wait_for_workers(total_time, self.wait()).await;
     }
 
     /// Returns a future that waits for Ctrl-C or SIGTERM and then drains the server, like [`drain_at`](Self::drain_at).
@@ -279,6 +265,12 @@ impl Running {
         if let Some(runtimes) = &self.server.kept_runtimes {
             runtimes.release();
         }
+    }
+
+    fn order_drain(&mut self, drain: Drain) {
+        self.order(drain.total_time(), |server| {
+            if drain.spread.is_zero() { server.begin_drain(drain) } else { server.begin_spread(drain) }
+        });
     }
 
     fn order(&mut self, within: Duration, begin: impl FnOnce(&Arc<ServerState>)) {

@@ -58,9 +58,9 @@ impl ServerState {
         ShutdownOrder::Drain { drain, listening, by }.post(&self.workers);
     }
 
-    /// Tells all workers to close their connections evenly over `time`, and then to drain.
-    pub(crate) fn begin_spread(self: &Arc<Self>, time: Duration, drain: Drain) {
-        ShutdownOrder::Spread(Arc::new(Spread::new(self.clone(), time, drain))).post(&self.workers);
+    /// Tells all workers to close their connections evenly over the spread of `drain`, and then to drain.
+    pub(crate) fn begin_spread(self: &Arc<Self>, drain: Drain) {
+        ShutdownOrder::Spread(Arc::new(Spread::new(self.clone(), drain))).post(&self.workers);
     }
 
     /// Tells all workers to close their connections at once.

@@ -1,4 +1,4 @@
-//! Closes the connections evenly over a given time, ahead of a drain. `wingbeat serve --drain-time` uses this.
+//! Closes the connections evenly over a given time, ahead of a drain. See `Drain::with_spread`.
 //!
 //! During such a *spread*, the server accepts no connection, but serves the open ones as usual. The drain begins as soon
 //! as no connection is open, and finishes the remaining work within its own time.
@@ -63,12 +63,12 @@ pub(crate) struct WorkerSpread {
 }
 
 impl Spread {
-    pub(crate) fn new(server: Arc<ServerState>, time: Duration, drain: Drain) -> Self {
+    pub(crate) fn new(server: Arc<ServerState>, drain: Drain) -> Self {
         let workers = server.workers.len();
         Self {
             begun_at: clock::now(),
-            served: Schedule::new(time),
-            cut_off: Schedule::new(time.min(drain.within / 2)),
+            served: Schedule::new(drain.spread),
+            cut_off: Schedule::new(drain.spread.min(drain.within / 2)),
             listening: AtomicUsize::new(workers),
             serving: Mutex::new(Some(workers)),
             server,

@@ -113,6 +113,7 @@ impl Workers {
     /// Returns a guard that makes a drain or shutdown wait for a task on `worker`.
     ///
     /// All workers keep running until every guard is dropped or the drain times out.
+    #[doc(hidden)]
     pub fn task_guard(&self, worker: WorkerId) -> TaskGuard {
         TaskGuard::new(self.inbox(worker).tasks())
     }

@@ -64,7 +64,11 @@ impl TestServer {
         self.end(|mut running| async move { running.drain(drain).await })
     }
 
-    fn end<F: Future, E: FnOnce(Running) -> F>(&mut self, end: E) -> impl Future<Output = F::Output> + use<F, E> {
+    /// Begins the future that `end` makes of the server, and returns a future that finishes it.
+    pub(crate) fn end<F: Future, E: FnOnce(Running) -> F>(
+        &mut self,
+        end: E,
+    ) -> impl Future<Output = F::Output> + use<F, E> {
         // The first poll computes the deadline, and must do so from the server's clock.
         let _runtime = self.clock.as_ref().map(Clock::enter);
         begin(end(self.running.take().expect("not stopped yet")))

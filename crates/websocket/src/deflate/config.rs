@@ -4,12 +4,20 @@
 
 use crate::error::ProtocolError;
 
+/// The size of the smallest message that is compressed automatically, because smaller messages barely shrink.
+const MIN_BYTES: usize = 512;
+/// The inflated size up to which a message may have any ratio. It is above the default limits on messages, because
+/// legitimate data, such as a blank image, can expand as much as a decompression bomb.
+const RATIO_FLOOR_BYTES: usize = 32 << 20;
+/// Replaces [`RATIO_FLOOR_BYTES`] if the application sets the ratio, so that the ratio applies below those limits.
+const OWN_RATIO_FLOOR_BYTES: usize = 1 << 20;
+
 /// Options for negotiating compression, compressing messages and limiting decompressed messages.
 ///
 /// ```
 /// use wingbeat_websocket::deflate::DeflateConfig;
 ///
-/// let config = DeflateConfig::DEFAULT.with_min_bytes(1024).with_level(6);
+/// let config = DeflateConfig::DEFAULT.with_server_takeover(true).with_level(6);
 /// ```
 ///
 /// `Default` returns [`DeflateConfig::DEFAULT`], which doesn't use context takeover. Each message is compressed
@@ -29,10 +37,10 @@ pub struct DeflateConfig {
     has_server_takeover: bool,
     has_client_takeover: bool,
     level: u8,
-    min_bytes: usize,
+    /// Only tests change this, through `hooks`.
+    pub(crate) min_bytes: usize,
     max_ratio: u32,
-    /// `None` unless the application has set the ratio or this size.
-    ratio_floor_bytes: Option<usize>,
+    ratio_floor_bytes: usize,
 }
 
 impl DeflateConfig {
@@ -51,9 +59,9 @@ impl DeflateConfig {
         has_server_takeover: false,
         has_client_takeover: false,
         level: 3,
-        min_bytes: 512,
+        min_bytes: MIN_BYTES,
         max_ratio: 100,
-        ratio_floor_bytes: None,
+        ratio_floor_bytes: RATIO_FLOOR_BYTES,
     };
 
     /// Limits the server's window to 2^`bits` bytes. Default: 15. Values are clamped to the range 9 to 15.
@@ -100,33 +108,17 @@ impl DeflateConfig {
         Self { level: if level > 9 { 9 } else { level }, ..self }
     }
 
-    /// Sets the size of the smallest message that [`Compression::Auto`](super::Compression::Auto) compresses, in bytes.
-    ///
-    /// Default: 512, because smaller messages barely shrink.
-    #[must_use]
-    pub const fn with_min_bytes(self, min_bytes: usize) -> Self {
-        Self { min_bytes, ..self }
-    }
-
     /// Sets the maximum compression ratio of incoming messages.
     ///
-    /// Default: 100. A message that expands more than this closes the connection with 1009, unless it's [small enough
-    /// to be exempt](Self::with_ratio_floor_bytes). A value of 1,033 or more disables the limit, because DEFLATE can't
-    /// expand data any further.
+    /// Default: 100. A message that expands more than this closes the connection with 1009. A value of 1,033 or more
+    /// disables the limit, because DEFLATE can't expand data any further.
+    ///
+    /// Once you call this method, the limit applies to messages that are over 1 MiB when decompressed. By default, it
+    /// applies only above 32 MiB, because legitimate data, such as a blank image, can expand as much as a decompression
+    /// bomb.
     #[must_use]
     pub const fn with_max_ratio(self, max_ratio: u32) -> Self {
-        let floor_bytes = if let Some(bytes) = self.ratio_floor_bytes { bytes } else { 1 << 20 };
-        Self { max_ratio, ratio_floor_bytes: Some(floor_bytes), ..self }
-    }
-
-    /// Exempts messages from the ratio limit up to this decompressed size, in bytes.
-    ///
-    /// Default: 32 MiB, or 1 MiB if you set the [ratio](Self::with_max_ratio) yourself. The 32 MiB default is above the
-    /// default message size limits, because legitimate data, such as a blank image, can expand as much as a
-    /// decompression bomb.
-    #[must_use]
-    pub const fn with_ratio_floor_bytes(self, ratio_floor_bytes: usize) -> Self {
-        Self { ratio_floor_bytes: Some(ratio_floor_bytes), ..self }
+        Self { max_ratio, ratio_floor_bytes: OWN_RATIO_FLOOR_BYTES, ..self }
     }
 
     /// Returns the largest window of the server, in bits.
@@ -159,14 +151,9 @@ impl DeflateConfig {
         self.min_bytes
     }
 
-    /// The inflated size, in bytes, up to which a message may have any ratio.
-    const fn ratio_floor_bytes(&self) -> usize {
-        if let Some(bytes) = self.ratio_floor_bytes { bytes } else { 32 << 20 }
-    }
-
     /// The size to which `compressed_bytes` may inflate, and the error beyond it.
     pub(crate) fn inflation_limit(&self, compressed_bytes: usize, max_message_bytes: usize) -> (usize, ProtocolError) {
-        let ratio_bytes = compressed_bytes.saturating_mul(self.max_ratio as usize).max(self.ratio_floor_bytes());
+        let ratio_bytes = compressed_bytes.saturating_mul(self.max_ratio as usize).max(self.ratio_floor_bytes);
         if max_message_bytes <= ratio_bytes {
             (max_message_bytes, ProtocolError::MessageTooBig { limit: max_message_bytes })
         } else {

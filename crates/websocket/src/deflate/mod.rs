@@ -62,7 +62,7 @@ pub(crate) use stream::InflateStream;
 /// Controls whether a message is compressed. It has no effect unless permessage-deflate was negotiated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Compression {
-    /// Compress messages that have the [minimum size](DeflateConfig::with_min_bytes), if that makes them smaller.
+    /// Compress messages of at least 512 bytes, if that makes them smaller.
     #[default]
     Auto,
     /// Compress every message, even if that makes it larger.

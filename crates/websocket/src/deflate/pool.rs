@@ -66,7 +66,7 @@ impl DeflatePool {
     /// compressed only once per window size. After sending it to a connection, call [`reset_deflater`] on that
     /// connection. You must ensure that text is valid UTF-8.
     ///
-    /// Returns `false` and appends nothing if the message is below the [minimum size](DeflateConfig::with_min_bytes) or
+    /// Returns `false` and appends nothing if the message is smaller than 512 bytes, or
     /// doesn't shrink, or if `window_bits` is outside the range 9 to 15. In that case, send the message uncompressed.
     ///
     /// [`send_window_bits`]: crate::Connection::send_window_bits

@@ -8,6 +8,7 @@ mod inflater;
 
 use wingbeat_websocket::deflate::{DEFLATE_EXTENSION, DeflateConfig, DeflateParams, DeflatePool};
 use wingbeat_websocket::handshake::Extension;
+use wingbeat_websocket::hooks::compress_from;
 use wingbeat_websocket::{Connection, Limits, Received, Role};
 
 pub(crate) use inflater::{Block, Inflater};
@@ -35,9 +36,8 @@ pub(crate) fn extension(params: &str) -> Extension<'_> {
     Extension { name: DEFLATE_EXTENSION, params: params.collect() }
 }
 
-pub(crate) const TAKEOVER: DeflateConfig =
-    DeflateConfig::DEFAULT.with_server_takeover(true).with_client_takeover(true).with_min_bytes(0);
-pub(crate) const NO_TAKEOVER: DeflateConfig = DeflateConfig::DEFAULT.with_min_bytes(0);
+pub(crate) const TAKEOVER: DeflateConfig = NO_TAKEOVER.with_server_takeover(true).with_client_takeover(true);
+pub(crate) const NO_TAKEOVER: DeflateConfig = compress_from(0, DeflateConfig::DEFAULT);
 
 /// The parameters that a server with `config` and a client without restrictions negotiate.
 pub(crate) fn agreed(config: DeflateConfig) -> DeflateParams {

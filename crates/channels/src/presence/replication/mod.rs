@@ -159,7 +159,7 @@ impl<M: WireMeta> Replication<M> {
         self.peers.detect_down(state, &self.options, now, &mut output.diff);
         self.heartbeat(state, &mut output);
         self.sampled_periods += 1;
-        if self.sampled_periods >= self.options.clock_sample_periods {
+        if self.sampled_periods >= options::CLOCK_SAMPLE_PERIODS {
             self.sampled_periods = 0;
             self.request(state, now, &mut output);
         }

@@ -5,6 +5,13 @@ use std::time::Duration;
 
 use crate::times::{PRESENCE_GONE_AFTER, PRESENCE_PERIOD, PRESENCE_SILENT_PERIODS};
 
+/// How often a node requests the changes that it has missed, as a number of broadcast periods.
+pub(super) const CLOCK_SAMPLE_PERIODS: u32 = 2;
+
+/// How many of its own most recent leaves a node remembers. Another node that has missed no more than these receives only
+/// the changes, and otherwise all presences. Phoenix keeps three generations of 100, 1,000 and 10,000 changes.
+const MAX_DELTA_SIZE: usize = 10_000;
+
 /// Options for sharing presence between nodes, and for detecting a node that has crashed.
 ///
 /// Use the same options on all nodes.
@@ -19,9 +26,7 @@ pub struct ReplicationOptions {
     pub(crate) max_silent_periods: u32,
     pub(crate) down_period: Duration,
     pub(crate) permdown_period: Duration,
-    pub(crate) clock_sample_periods: u32,
     pub(crate) max_delta_size: usize,
-    pub(crate) permdown_on_shutdown: bool,
 }
 
 impl Default for ReplicationOptions {
@@ -31,9 +36,7 @@ impl Default for ReplicationOptions {
             max_silent_periods: PRESENCE_SILENT_PERIODS,
             down_period: PRESENCE_GONE_AFTER,
             permdown_period: Duration::from_secs(20 * 60),
-            clock_sample_periods: 2,
-            max_delta_size: 10_000,
-            permdown_on_shutdown: true,
+            max_delta_size: MAX_DELTA_SIZE,
         }
     }
 }
@@ -81,40 +84,10 @@ impl ReplicationOptions {
         Self { down_period, permdown_period, ..self }
     }
 
-    /// Sets how often a node requests the changes it has missed, as a number of broadcast periods. Default: 2.
-    #[must_use]
-    pub fn with_clock_sample_periods(self, clock_sample_periods: u32) -> Self {
-        Self { clock_sample_periods, ..self }
-    }
-
-    /// Sets how many of its own most recent leaves a node remembers.
-    ///
-    /// Default: 10,000. If another node has missed no more than this many leaves, it receives only the changes it
-    /// missed. Otherwise, it receives all presences. By comparison, Phoenix keeps three generations of 100, 1,000 and
-    /// 10,000 changes.
-    #[must_use]
-    pub fn with_max_delta_size(self, max_delta_size: usize) -> Self {
-        Self { max_delta_size, ..self }
-    }
-
-    /// Sets whether a node notifies the other nodes when it shuts down.
-    ///
-    /// Default: `true`, so its presences are removed immediately, or after their [linger
-    /// time](crate::PresenceOptions::with_linger).
-    #[must_use]
-    pub fn with_permdown_on_shutdown(self, permdown_on_shutdown: bool) -> Self {
-        Self { permdown_on_shutdown, ..self }
-    }
-
     /// Refuses options that cannot work together.
     pub(crate) fn check(&self) -> Result<(), ReplicationOptionsError> {
         let Self { broadcast_period, max_silent_periods, down_period, permdown_period, .. } = *self;
-        let zeros = [
-            ("broadcast_period", broadcast_period.is_zero()),
-            ("max_silent_periods", max_silent_periods == 0),
-            ("clock_sample_periods", self.clock_sample_periods == 0),
-            ("max_delta_size", self.max_delta_size == 0),
-        ];
+        let zeros = [("broadcast_period", broadcast_period.is_zero()), ("max_silent_periods", max_silent_periods == 0)];
         if let Some((name, _)) = zeros.into_iter().find(|(_, is_zero)| *is_zero) {
             return Err(ReplicationOptionsError::Zero(name));
         }
@@ -184,8 +157,6 @@ mod tests {
         for (options, expected) in [
             (good().with_broadcast_period(Duration::ZERO, 10), "broadcast_period is 0, expected more"),
             (good().with_broadcast_period(second, 0), "max_silent_periods is 0, expected more"),
-            (good().with_clock_sample_periods(0), "clock_sample_periods is 0, expected more"),
-            (good().with_max_delta_size(0), "max_delta_size is 0, expected more"),
             (
                 good().with_broadcast_period(second, 1).with_down_period(second, hour),
                 "down_period is 1s, expected at least twice the broadcast_period, 2s",

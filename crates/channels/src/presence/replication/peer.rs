@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::message::{MessagePart, WireMeta};
+use super::options::CLOCK_SAMPLE_PERIODS;
 use super::options::ReplicationOptions;
 use crate::presence::clock::Replica;
 use crate::presence::delta::{Section, ShardDiff};
@@ -100,8 +101,8 @@ impl<M: WireMeta> PeerNode<M> {
 
     /// Gives up a request whose answer is overdue. An answer is not overdue while its parts still arrive.
     pub(super) fn expire_request(&mut self, options: &ReplicationOptions, now: Duration) {
-        let ReplicationOptions { broadcast_period, clock_sample_periods, down_period, .. } = *options;
-        let patience = broadcast_period * (clock_sample_periods + 1) * 2_u32.pow(self.missed.min(16));
+        let ReplicationOptions { broadcast_period, down_period, .. } = *options;
+        let patience = broadcast_period * (CLOCK_SAMPLE_PERIODS + 1) * 2_u32.pow(self.missed.min(16));
         if self.pending.take_if(|pending| now.saturating_sub(pending.since) >= patience.min(down_period)).is_some() {
             self.did_not_answer = true;
             self.missed += 1;

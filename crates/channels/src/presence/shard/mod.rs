@@ -317,7 +317,6 @@ impl PresenceShard {
     fn has_listeners(&self, topic: &str, rules: &PresenceRules) -> bool {
         let rule = rules.of(topic);
         let is_heard = match rule.options.mode {
-            PresenceMode::Full if rule.options.dispatcher.is_some() => true,
             PresenceMode::Full | PresenceMode::CountOnly => (self.has_subscribers)(topic),
             PresenceMode::ServerOnly => false,
         };

@@ -11,6 +11,7 @@ use crate::recorder::{Decision, RemoteError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use wingbeat_client::{ConnectOptions, DeflateConfig, EndCause, Message, OwnedMessage, Received, WebSocket};
 use wingbeat_transport::{Running, SocketOptions};
+use wingbeat_websocket::hooks::compress_from;
 
 use super::support::{RunningProxy, both_ends, echo, listen, read};
 
@@ -20,7 +21,7 @@ async fn ruled(target: &str, rules: &str) -> RunningProxy {
 
 /// A client that is connected to an echo server through a proxy with `rules`.
 async fn talking(rules: &str) -> (Running, RunningProxy, WebSocket) {
-    let deflate = DeflateConfig::DEFAULT.with_min_bytes(0).with_client_takeover(true).with_server_takeover(true);
+    let deflate = compress_from(0, DeflateConfig::DEFAULT).with_client_takeover(true).with_server_takeover(true);
     let server = echo(SocketOptions::default().with_deflate(deflate));
     let proxy = ruled(&format!("ws://{}", server.local_addr()), rules).await;
     let options = ConnectOptions::default().with_deflate(deflate);

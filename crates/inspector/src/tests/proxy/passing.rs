@@ -10,6 +10,7 @@ use wingbeat_client::{ConnectOptions, DeflateConfig, Message, OwnedMessage, TlsO
 use wingbeat_testkit::Identity;
 use wingbeat_transport::SocketOptions;
 use wingbeat_transport::listen::TlsConfig;
+use wingbeat_websocket::hooks::compress_from;
 
 use super::support::{RunningProxy, accept, both_ends, echo, listen, open};
 
@@ -64,8 +65,8 @@ async fn ws_f19_frames_pass_byte_for_byte_whatever_they_are() {
 async fn cl_in1_a_client_and_a_server_of_ours_notice_nothing() {
     for (deflate, is_compressed) in [
         (None, false),
-        (Some(DeflateConfig::DEFAULT.with_min_bytes(0)), true),
-        (Some(DeflateConfig::DEFAULT.with_min_bytes(0).with_client_takeover(true).with_server_takeover(true)), true),
+        (Some(compress_from(0, DeflateConfig::DEFAULT)), true),
+        (Some(compress_from(0, DeflateConfig::DEFAULT).with_client_takeover(true).with_server_takeover(true)), true),
     ] {
         let mut options = SocketOptions::default();
         if let Some(deflate) = deflate {

@@ -10,13 +10,14 @@ use crate::recorder::RemoteError;
 use tokio::io::AsyncWriteExt as _;
 use wingbeat_client::{ConnectOptions, DeflateConfig, Message, OwnedMessage, WebSocket};
 use wingbeat_transport::SocketOptions;
+use wingbeat_websocket::hooks::compress_from;
 use wingbeat_websocket::{CloseCode, MessageKind};
 
 use super::support::{RunningProxy, both_ends, echo, listen, read};
 
 #[tokio::test]
 async fn cl_in14_messages_to_either_end_of_a_compressed_connection() {
-    let deflate = DeflateConfig::DEFAULT.with_min_bytes(0).with_client_takeover(true).with_server_takeover(true);
+    let deflate = compress_from(0, DeflateConfig::DEFAULT).with_client_takeover(true).with_server_takeover(true);
     let server = echo(SocketOptions::default().with_deflate(deflate));
     let proxy = RunningProxy::to(&format!("ws://{}", server.local_addr())).await;
     let options = ConnectOptions::default().with_deflate(deflate);

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use wingbeat_base::SeededRandom;
 use wingbeat_channels::Config;
+use wingbeat_transport::hooks::set_read_buffer_bytes;
 
 use super::client::BoardClient;
 use super::node::{BoardNode, Setup};
@@ -93,7 +94,7 @@ impl Script {
         // slow.
         static CONFIG: LazyLock<Config> = LazyLock::new(|| {
             let mut config = Config::new().with_secret_key_base("0".repeat(64));
-            config.transport = config.transport.with_read_buffer_bytes(0);
+            set_read_buffer_bytes(&mut config.transport, 0);
             config
         });
         let (topics, saves_before_reply) = (1 + usize::from(random.chance(30)), random.chance(40));

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use wingbeat_base::SeededRandom;
 use wingbeat_phoenix::Topic;
 
+use super::options::CLOCK_SAMPLE_PERIODS;
 use super::*;
 use crate::presence::client::IgnoringTracker;
 use crate::presence::meta::{Meta, MetaObject, Refs};
@@ -96,11 +97,10 @@ impl PresenceWorld {
         } as usize;
         let silent = random.within(1..5) as u32;
         let down = PERIOD * (2 * silent + random.within(0..3) as u32);
-        let options = ReplicationOptions::new()
+        let mut options = ReplicationOptions::new()
             .with_broadcast_period(PERIOD, silent)
-            .with_down_period(down, down + PERIOD * random.within(1..16) as u32)
-            .with_clock_sample_periods(random.within(1..4) as u32)
-            .with_max_delta_size(random.within(1..30) as usize);
+            .with_down_period(down, down + PERIOD * random.within(1..16) as u32);
+        options.max_delta_size = random.within(1..30) as usize;
         assert_eq!(options.check(), Ok(()));
         let mut world = Self {
             now: Duration::ZERO,
@@ -327,10 +327,9 @@ impl PresenceWorld {
         let Self { options: ReplicationOptions { max_silent_periods, down_period, .. }, .. } = self;
         self.delay = self.delay.min((*down_period - PERIOD * *max_silent_periods) * 9 / 10);
         self.blocked.iter_mut().for_each(|row| row.fill(false));
-        let sample = self.options.clock_sample_periods;
         // The deadline is generous, because a node that has missed changes may have to ask several nodes, and wait for
         // each. Usually the nodes agree much sooner.
-        let end = self.now + self.options.down_period + (20 + 6 * sample) * PERIOD + 40 * self.delay;
+        let end = self.now + self.options.down_period + (20 + 6 * CLOCK_SAMPLE_PERIODS) * PERIOD + 40 * self.delay;
         let mut expected = NodeView::new();
         for life in self.nodes.iter().flatten() {
             expected.extend(life.own.iter().map(|(topic, _, key, meta)| (*meta, (topic.clone(), key.clone()))));
