@@ -10,8 +10,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use wingbeat_channels_client::{
-    Channel, ClientSocketOptions, CloseCode, ConnectOptions, Delays, FallbackMemory, Payload, Presence, PushError,
-    RawEvent, Socket, Transport, V1Json,
+    Channel, ClientSocketOptions, CloseCode, ConnectOptions, Delays, Payload, Presence, PushError, RawEvent, Socket,
+    Transport, V1Json,
 };
 use wingbeat_conformance::reference_app;
 use wingbeat_testkit::{Fault, FaultyProxy, ask_to_end, hold_clock};
@@ -213,24 +213,17 @@ async fn block_websockets(server: SocketAddr) -> (FaultyProxy, mpsc::UnboundedRe
 async fn cl_j18_where_no_websocket_gets_through_long_poll_takes_over() {
     let app = App::start();
     let (proxy, mut told) = block_websockets(app.address).await;
-    let memory = FallbackMemory::default();
-    for expected in ["WebSocket", "long poll"] {
-        // The time for the WebSocket begins when the proxy has seen the first connection.
-        tokio::time::pause();
-        let hold = hold_clock();
-        let options = ClientSocketOptions::default()
-            .with_long_poll_fallback(Duration::from_millis(200))
-            .with_fallback_memory(memory.clone());
-        let socket = Socket::connect(&format!("ws://{}/socket", proxy.address()), options).unwrap();
-        // The second socket uses long poll from the start.
-        assert_eq!(told.recv().await, Some(expected));
-        tokio::time::resume();
-        drop(hold);
-        let room = joined(&socket, "room:1").await;
-        assert_eq!(room.push("echo", json!({ "n": 1 })).parse::<Echo>().await.unwrap(), Echo { n: 1 });
-        socket.disconnect().await;
-        while told.try_recv().is_ok() {}
-    }
+    // The time for the WebSocket begins when the proxy has seen the first connection.
+    tokio::time::pause();
+    let hold = hold_clock();
+    let options = ClientSocketOptions::default().with_long_poll_fallback(Duration::from_millis(200));
+    let socket = Socket::connect(&format!("ws://{}/socket", proxy.address()), options).unwrap();
+    assert_eq!(told.recv().await, Some("WebSocket"));
+    tokio::time::resume();
+    drop(hold);
+    let room = joined(&socket, "room:1").await;
+    assert_eq!(room.push("echo", json!({ "n": 1 })).parse::<Echo>().await.unwrap(), Echo { n: 1 });
+    socket.disconnect().await;
 }
 
 /// A token of `/expiring_socket`.

@@ -26,8 +26,7 @@ pub mod link;
 mod log_throttle;
 #[cfg(feature = "runtime")]
 pub mod lookup;
-#[cfg(feature = "runtime")]
-mod outage_causes;
+pub mod outage_causes;
 pub mod pem;
 #[cfg(feature = "runtime")]
 mod random;
@@ -45,10 +44,12 @@ pub use expiry_time::ExpiryTime;
 #[cfg(feature = "runtime")]
 pub use log_throttle::{LogThrottle, LogThrottles};
 #[cfg(feature = "runtime")]
-pub use outage_causes::OutageCauses;
-#[cfg(feature = "runtime")]
 pub use random::{random_bytes, random_fraction, random_u64};
 pub use seeded_random::SeededRandom;
 pub use sentence::Sentence;
 #[cfg(feature = "runtime")]
 pub use wall_clock::{follow_tokio_clock, wall_time};
+
+/// The causes of one outage, on the system's clock.
+#[cfg(feature = "runtime")]
+pub type OutageCauses = outage_causes::OutageCauses<std::time::Instant>;

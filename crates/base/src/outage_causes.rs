@@ -1,27 +1,35 @@
 //! Chooses the errors of an outage that reach the log. The first error is often only "connection closed", and a later
 //! one says why the outage lasts.
 
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::ops::Add;
 use core::time::Duration;
-use std::string::String;
-use std::time::Instant;
-use std::vec::Vec;
 
 /// The number of causes that are remembered. Beyond it, the oldest is forgotten.
 const MAX_CAUSES: usize = 32;
 
 /// The causes of one outage. Replace it with a new one when the outage ends.
-#[derive(Debug, Default)]
-pub struct OutageCauses(Vec<SeenCause>);
+///
+/// `Instant` is a parameter because a browser has its own type for it.
+#[derive(Debug)]
+pub struct OutageCauses<Instant>(Vec<SeenCause<Instant>>);
 
 #[derive(Debug)]
-struct SeenCause {
+struct SeenCause<Instant> {
     /// The error without its digits, because ports, ids and durations differ between attempts.
     text: String,
     since: Instant,
     is_logged: bool,
 }
 
-impl OutageCauses {
+impl<Instant> Default for OutageCauses<Instant> {
+    fn default() -> Self {
+        Self(Vec::new())
+    }
+}
+
+impl<Instant: Copy + Ord + Add<Duration, Output = Instant>> OutageCauses<Instant> {
     /// How long a later cause must last to be logged. A broker that restarts gives several errors for a shorter time.
     pub const LASTING: Duration = Duration::from_secs(5);
 
@@ -48,7 +56,10 @@ impl OutageCauses {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Instant;
+
     use super::*;
+    use crate::OutageCauses;
 
     #[test]
     fn the_first_cause_is_logged_at_once_and_each_other_one_when_it_has_lasted() {

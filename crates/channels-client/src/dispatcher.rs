@@ -317,12 +317,8 @@ impl Dispatcher {
     pub(crate) fn handle_loss(&mut self, end: ConnectionEnd) {
         let is_rejection = is_refusal(end.code);
         let loss = ConnectionLoss(end);
-        if !self.listeners.want_ends() {
-            if self.session.state() == SocketState::Disconnected {
-                self.outage.handle_end(&loss);
-            } else {
-                self.outage.handle_failure(&loss, is_rejection);
-            }
+        if !self.listeners.want_ends() && self.session.state() != SocketState::Disconnected {
+            self.outage.handle_failure(&loss, is_rejection);
         }
         self.session.failure = Some(Arc::new(loss));
     }

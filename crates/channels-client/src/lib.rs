@@ -100,7 +100,6 @@ pub use presence::{Entry, Meta, Presence, Presences};
 pub use push::Push;
 pub use queue::EventError;
 pub use serde_json;
-pub use session::FallbackMemory;
 pub use socket::Socket;
 pub use state::{ChannelState, ConnectionEnd, SocketState};
 #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]

@@ -10,7 +10,6 @@ use wingbeat_phoenix::{ClientSerializer, V2Json};
 use crate::delays::Delays;
 use crate::error::BoxError;
 use crate::param_source::ParamSource;
-use crate::session::FallbackMemory;
 use crate::system::{MaybeSend, MaybeSync};
 
 /// How long a function of the application may take, unless the socket's timeout is longer.
@@ -41,13 +40,11 @@ pub struct ClientSocketOptions {
     pub(crate) heartbeat_interval: Duration,
     pub(crate) heartbeat_timeout: Duration,
     pub(crate) reconnect: Delays,
-    pub(crate) reconnects_after_normal_close: bool,
     pub(crate) rejoin: Delays,
     pub(crate) max_buffered_pushes: usize,
     pub(crate) max_buffered_bytes: usize,
     pub(crate) transport: Transport,
     pub(crate) long_poll_fallback: Option<Duration>,
-    pub(crate) fallback_memory: FallbackMemory,
     pub(crate) long_poll_timeout: Duration,
     pub(crate) catches_up: bool,
     pub(crate) params: ParamSource<Value>,
@@ -78,13 +75,11 @@ impl Default for ClientSocketOptions {
             heartbeat_interval: Duration::from_secs(30),
             heartbeat_timeout: Duration::from_secs(30),
             reconnect: Delays::reconnect(),
-            reconnects_after_normal_close: true,
             rejoin: Delays::rejoin(),
             max_buffered_pushes: 100,
             max_buffered_bytes: 16 << 20,
             transport: Transport::WebSocket,
             long_poll_fallback: None,
-            fallback_memory: FallbackMemory::default(),
             long_poll_timeout: Duration::from_secs(20),
             catches_up: true,
             params: ParamSource::Value(json!({})),
@@ -238,14 +233,6 @@ impl ClientSocketOptions {
         Self { reconnect, ..self }
     }
 
-    /// Sets whether to reconnect after the server closes the connection with code 1000. Default: `true`, like
-    /// phoenix.js since 1.8.16, because proxies and load balancers also send this code. If `false`, the socket stays
-    /// disconnected until you call [`reconnect`](crate::Socket::reconnect).
-    #[must_use]
-    pub fn with_reconnects_after_normal_close(self, reconnects_after_normal_close: bool) -> Self {
-        Self { reconnects_after_normal_close, ..self }
-    }
-
     /// Sets the delays before rejoining a channel. Default: [`Delays::rejoin`]. If the server's rejection includes
     /// `retry_after_ms`, the client first waits for that time (at most an hour), plus up to 50% jitter.
     #[must_use]
@@ -279,13 +266,6 @@ impl ClientSocketOptions {
     #[must_use]
     pub fn with_long_poll_fallback(self, after: Duration) -> Self {
         Self { long_poll_fallback: Some(after), ..self }
-    }
-
-    /// Lets several sockets share the knowledge that they need long polling. By default, each socket first tries a
-    /// WebSocket.
-    #[must_use]
-    pub fn with_fallback_memory(self, fallback_memory: FallbackMemory) -> Self {
-        Self { fallback_memory, ..self }
     }
 
     /// Sets the seed for jitter, to make tests repeatable. Default: a random seed for each socket.

@@ -2,15 +2,13 @@
 
 use std::fmt;
 
+use wingbeat_base::outage_causes::OutageCauses;
 use wingbeat_websocket::CloseCode;
 use wingbeat_websocket::hooks::redact;
 
 use crate::session::is_refusal;
 use crate::state::ConnectionEnd;
-
-/// After this many failures, about half a minute with the default delays, the log also gets the current cause. The first
-/// one is often only the loss of the connection.
-const LONG_OUTAGE: u32 = 8;
+use crate::system::{Instant, now};
 
 /// The time from a socket's first failure until the server's next reply. An open connection doesn't end an outage, because
 /// a server may accept connections only to close them.
@@ -18,21 +16,21 @@ pub(crate) struct Outage {
     /// The socket's URL, without secrets.
     url: String,
     failures: u32,
-    has_logged_rejection: bool,
+    causes: OutageCauses<Instant>,
 }
 
 impl Outage {
-    pub(crate) const fn new(url: String) -> Self {
-        Self { url, failures: 0, has_logged_rejection: false }
+    pub(crate) fn new(url: String) -> Self {
+        Self { url, failures: 0, causes: OutageCauses::default() }
     }
 
     /// Call this for a lost connection or a failed attempt that the application doesn't handle itself.
     pub(crate) fn handle_failure(&mut self, cause: &dyn fmt::Display, is_rejection: bool) {
         self.failures = self.failures.saturating_add(1);
-        let is_news = if is_rejection { !self.has_logged_rejection } else { matches!(self.failures, 1 | LONG_OUTAGE) };
-        self.has_logged_rejection |= is_rejection;
-        if is_news {
-            let cause = shown(cause);
+        let cause = shown(cause);
+        // A rejected login is one cause, although the status, the close code and the token each report it in other words.
+        let identity = if is_rejection { "rejection" } else { &cause };
+        if self.causes.admit(identity, now()) {
             tracing::warn!(
                 url = self.url.as_str(),
                 cause = cause.as_str(),
@@ -41,22 +39,12 @@ impl Outage {
         }
     }
 
-    /// Call this if the socket won't reconnect, although the application has not disconnected it.
-    pub(crate) fn handle_end(&self, cause: &dyn fmt::Display) {
-        let cause = shown(cause);
-        tracing::warn!(
-            url = self.url.as_str(),
-            cause = cause.as_str(),
-            "a channel client has given up and will not reconnect"
-        );
-    }
-
     pub(crate) fn handle_reply(&mut self) {
         if self.failures > 0 {
             tracing::info!(url = self.url.as_str(), failures = self.failures, "a channel client has reconnected");
         }
         self.failures = 0;
-        self.has_logged_rejection = false;
+        self.causes = OutageCauses::default();
     }
 }
 

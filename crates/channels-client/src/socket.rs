@@ -50,9 +50,9 @@ use crate::system::{self, MaybeSend, MaybeSync, Sendable};
 /// - An `async` method such as [`disconnect`](Self::disconnect) takes effect when it is first polled.
 ///
 /// # Logging
-/// If you don't set callbacks for errors, the client logs a warning with the cause instead: when an outage begins, when
-/// a join keeps failing, and when a channel crashes or the server closes it. Setting [`on_error`](Self::on_error)
-/// replaces the warning about failed connection attempts.
+/// If you don't set callbacks for errors, the client logs a warning with the cause instead: when an outage begins or has
+/// a new cause for 5 s, when a join keeps failing, and when a channel crashes or the server closes it. Setting
+/// [`on_error`](Self::on_error) replaces the warning about failed connection attempts.
 #[derive(Clone)]
 pub struct Socket(Arc<SocketInner>);
 
@@ -263,10 +263,8 @@ impl Socket {
 
     /// Reconnects a socket that is disconnected or waiting to reconnect.
     ///
-    /// Call this after [`disconnect`](Self::disconnect), or after the server has closed with code 1000 if you
-    /// [disabled reconnecting](ClientSocketOptions::with_reconnects_after_normal_close) for that case. It also skips
-    /// the current reconnect delay, even one that the server requested with `Retry-After`. If the socket is opening or
-    /// already open, this does nothing.
+    /// Call this after [`disconnect`](Self::disconnect). It also skips the current reconnect delay, even one that the
+    /// server requested with `Retry-After`. If the socket is opening or already open, this does nothing.
     pub fn reconnect(&self) {
         self.0.inbox.send(DriverCommand::Connect);
     }

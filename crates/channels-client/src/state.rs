@@ -9,9 +9,8 @@ pub enum SocketState {
     Connecting,
     /// The socket is connected.
     Open,
-    /// The socket is disconnected and won't reconnect. Either you called [`disconnect`](crate::Socket::disconnect), or
-    /// the server closed with code 1000 and you
-    /// [disabled reconnecting](crate::ClientSocketOptions::with_reconnects_after_normal_close) for that case.
+    /// The socket is disconnected and won't reconnect, because you called
+    /// [`disconnect`](crate::Socket::disconnect).
     Disconnected,
 }
 

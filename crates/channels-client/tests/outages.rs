@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 use tracing::Level;
-use wingbeat_channels_client::{EventError, Payload, PushError, RawEvent, SocketState};
+use wingbeat_channels_client::{EventError, Payload, PushError, RawEvent};
 use wingbeat_websocket::Received;
 
 use crate::support::{Log, Server, connect, respond};
@@ -71,6 +71,26 @@ async fn errors_and_the_log_name_the_cause_of_an_outage() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn each_lasting_cause_of_an_outage_is_logged_once() {
+    let log = Log::default();
+    let _listening = log.listen(Level::INFO);
+    let (mut server, options) = Server::start();
+    let _socket = connect(options);
+    for status in ["502 Bad Gateway", "403 Forbidden"] {
+        for _ in 0..20 {
+            respond(&mut server.next_stream().await, status, "").await;
+        }
+    }
+    drop(server);
+    sleep(600 * SECOND).await;
+    let warnings = warnings(&log);
+    assert_eq!(warnings.len(), 3, "{warnings:?}");
+    for (line, cause) in warnings.iter().zip(["502", "403", "channel closed"]) {
+        assert!(line.contains(cause), "{line}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn each_outage_is_logged_with_its_end_and_a_disconnect_is_none() {
     let log = Log::default();
     let _listening = log.listen(Level::INFO);
@@ -88,19 +108,6 @@ async fn each_outage_is_logged_with_its_end_and_a_disconnect_is_none() {
     assert!(matches!(room.push("unanswered", json!({})).await, Err(PushError::Timeout)));
     tokio::join!(socket.disconnect(), async move { while matches!(client.0.recv().await, Some(Received::Text(_))) {} });
     assert_eq!(warnings(&log).len(), 2, "{}", log.text());
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_socket_that_stops_after_a_normal_close_says_so() {
-    let log = Log::default();
-    let _listening = log.listen(Level::INFO);
-    let (mut server, options) = Server::start();
-    let socket = connect(options.with_reconnects_after_normal_close(false));
-    server.accept().await.0.close(1000, "").await;
-    sleep(60 * SECOND).await;
-    assert_eq!(socket.state(), SocketState::Disconnected);
-    assert_eq!(warnings(&log).len(), 1);
-    assert!(log.text().contains("will not reconnect"), "{}", log.text());
 }
 
 #[tokio::test(start_paused = true)]

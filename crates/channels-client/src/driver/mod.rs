@@ -109,7 +109,6 @@ impl SocketDriver {
             heartbeat_interval: options.heartbeat_interval,
             heartbeat_timeout: options.heartbeat_timeout,
             reconnect: options.reconnect.clone(),
-            reconnects_after_normal_close: options.reconnects_after_normal_close,
             rejoin: options.rejoin.clone(),
             max_buffered_pushes: options.max_buffered_pushes,
             min_grace: MIN_GRACE,
@@ -118,7 +117,7 @@ impl SocketDriver {
         };
         let by_long_poll = options.transport == Transport::LongPoll;
         let fallback = match options.long_poll_fallback {
-            Some(after) if !by_long_poll => Some(Fallback::new(after, options.fallback_memory.clone())),
+            Some(after) if !by_long_poll => Some(Fallback::new(after)),
             _ => None,
         };
         let seed = options.seed.unwrap_or_else(random_seed);

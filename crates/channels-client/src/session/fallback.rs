@@ -1,32 +1,13 @@
 //! Decides when to use long poll, because some networks block WebSockets. Each new WebSocket has a *trial*: it must
-//! open within a time limit, and the server must then answer a heartbeat within the same limit. The result can be
-//! shared with other sockets through [`FallbackMemory`].
+//! open within a time limit, and the server must then answer a heartbeat within the same limit.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::options::Transport;
 
-/// Remembers whether the [fallback to long polling](crate::ClientSocketOptions::with_long_poll_fallback) was necessary.
-/// To share this knowledge between sockets, give each a clone of the same value.
-#[derive(Clone, Debug, Default)]
-pub struct FallbackMemory(Arc<AtomicBool>);
-
-impl FallbackMemory {
-    pub(super) fn recall(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
-    }
-
-    pub(super) fn remember(&self, is_needed: bool) {
-        self.0.store(is_needed, Ordering::Relaxed);
-    }
-}
-
 /// Chooses the transport for each attempt of one socket to connect.
 ///
-/// A socket starts with a WebSocket, unless the `FallbackMemory` says that long poll was necessary. After that, the
-/// transport changes only when a connection or an attempt ends:
+/// A socket starts with a WebSocket. After that, the transport changes only when a connection or an attempt ends:
 ///
 /// | What has ended                                   | Next transport |
 /// |--------------------------------------------------|----------------|
@@ -43,9 +24,6 @@ impl FallbackMemory {
 pub(crate) struct Fallback {
     /// How long a WebSocket may take to open, and then how long the server may take to reply to a heartbeat on it.
     time_limit: Duration,
-    memory: FallbackMemory,
-    /// Whether `memory` was read. It is read once; after that, only the results of this socket count.
-    has_read_memory: bool,
     /// The transport of the current attempt or, between two attempts, of the next one.
     transport: Transport,
     stage: AttemptStage,
@@ -78,11 +56,9 @@ pub(super) enum NextAttempt {
 }
 
 impl Fallback {
-    pub(crate) fn new(time_limit: Duration, memory: FallbackMemory) -> Self {
+    pub(crate) fn new(time_limit: Duration) -> Self {
         Self {
             time_limit,
-            memory,
-            has_read_memory: false,
             transport: Transport::WebSocket,
             stage: AttemptStage::BeforeDialing,
             has_websocket_worked: false,
@@ -101,12 +77,6 @@ impl Fallback {
 
     /// Call this at the start of an attempt to connect. Returns the transport to use.
     pub(super) fn begin_attempt(&mut self) -> Transport {
-        if !self.has_read_memory {
-            self.has_read_memory = true;
-            if self.memory.recall() {
-                self.transport = Transport::LongPoll;
-            }
-        }
         self.stage = AttemptStage::BeforeDialing;
         self.transport
     }
@@ -133,9 +103,6 @@ impl Fallback {
     pub(super) fn handle_open(&mut self) {
         if self.transport == Transport::LongPoll {
             self.has_long_poll_opened = true;
-            if !self.has_websocket_worked {
-                self.memory.remember(true);
-            }
         }
     }
 
@@ -143,7 +110,6 @@ impl Fallback {
     pub(super) fn pass_trial(&mut self) {
         self.has_websocket_worked = true;
         self.end_trial();
-        self.memory.remember(false);
     }
 
     /// Ends a running trial, so that the end of this connection does not lead to long poll.
@@ -175,12 +141,9 @@ impl Fallback {
 
     /// After long poll has ended, goes back to a WebSocket if the network does not seem to block WebSockets.
     fn reconsider_long_poll(&mut self) {
-        if !self.has_long_poll_opened {
-            // Long poll fails, too, so a blocked WebSocket is not the cause of the failures.
-            self.memory.remember(false);
-            self.transport = Transport::WebSocket;
-        } else if self.has_websocket_worked {
-            // A WebSocket that has worked before may work again.
+        // If long poll fails too, a blocked WebSocket is not the cause of the failures. And a WebSocket that has worked
+        // before may work again.
+        if !self.has_long_poll_opened || self.has_websocket_worked {
             self.transport = Transport::WebSocket;
         }
     }

@@ -46,7 +46,6 @@ use wingbeat_websocket::CloseCode;
 use self::cursor::HistoryCursor;
 use self::demand::Demand;
 pub(crate) use self::fallback::Fallback;
-pub use self::fallback::FallbackMemory;
 use self::join_queue::JoinQueue;
 use self::login::Login;
 pub(crate) use self::probe::Hint;
@@ -78,7 +77,6 @@ pub(crate) struct SessionPolicy {
     pub(crate) heartbeat_interval: Duration,
     pub(crate) heartbeat_timeout: Duration,
     pub(crate) reconnect: Delays,
-    pub(crate) reconnects_after_normal_close: bool,
     pub(crate) rejoin: Delays,
     pub(crate) max_buffered_pushes: usize,
     /// The shortest extra time that each timeout gets, so that a paused process can still read a reply that arrived in
@@ -158,8 +156,7 @@ pub(crate) struct ProtocolSession<A> {
     random: SeededRandom,
     /// The ref of the newest message. Refs count from 1.
     refs: u64,
-    /// Whether to connect and reconnect. False after `disconnect`, and after a close with 1000 if
-    /// `reconnects_after_normal_close` is off.
+    /// Whether to connect and reconnect. False after `disconnect`.
     is_wanted: bool,
     connection: ConnectionState,
     /// The close code and reason of a `disconnect` that still waits for earlier pushes.

@@ -144,7 +144,6 @@ fn policy() -> SessionPolicy {
         heartbeat_interval: 30 * SECOND,
         heartbeat_timeout: 30 * SECOND,
         reconnect: Delays::reconnect().with_jitter(0.0),
-        reconnects_after_normal_close: true,
         rejoin: Delays::rejoin().with_jitter(0.0),
         max_buffered_pushes: 2,
         min_grace: Duration::ZERO,
@@ -184,25 +183,6 @@ fn cl_j2_reconnects_after_every_close_that_it_did_not_request() {
         client.advance_clock(3600 * SECOND);
         client.expect(&["close 1000 ", "1 errored: the connection was closed"]);
     }
-}
-
-#[test]
-fn cl_j2_an_option_keeps_it_disconnected_after_1000() {
-    let mut client = TestClient::with(SessionPolicy { reconnects_after_normal_close: false, ..policy() }, None);
-    client.open_connection();
-    client.actions.clear();
-    client.joined(1, "room:1");
-    client.lose_connection(CloseCode::NORMAL);
-    client.expect(&["1 errored: the connection was closed"]);
-    client.advance_clock(3600 * SECOND);
-    client.expect(&[]);
-    assert!(client.session.is_idle());
-    client.session.join(1, "join", SECOND, client.now);
-    client.record_actions();
-    client.expect(&["join: the socket is disconnected"]);
-    client.session.connect(client.now);
-    client.open_connection();
-    client.expect(&["connect", "> 2 2 room:1 phx_join {}"]);
 }
 
 #[test]
@@ -396,7 +376,7 @@ fn leaving_waits_for_the_server_and_ends_waiting_calls() {
 fn the_longest_durations_never_end() {
     let never = || Delays::new([Duration::MAX]);
     let policy = SessionPolicy { heartbeat_timeout: Duration::MAX, reconnect: never(), rejoin: never(), ..policy() };
-    let mut client = TestClient::with(policy, Some(Fallback::new(Duration::MAX, FallbackMemory::default())));
+    let mut client = TestClient::with(policy, Some(Fallback::new(Duration::MAX)));
     client.open_connection();
     client.session.add(1, "room:1".into());
     client.session.join(1, "join", Duration::MAX, client.now);
@@ -469,7 +449,7 @@ fn disconnecting_waits_for_the_connection_and_can_be_undone() {
 
 #[test]
 fn disconnecting_during_a_trial_does_not_cause_a_fallback() {
-    let mut client = TestClient::with(policy(), Some(Fallback::new(SECOND, FallbackMemory::default())));
+    let mut client = TestClient::with(policy(), Some(Fallback::new(SECOND)));
     client.open_connection();
     client.session.disconnect(CloseCode::NORMAL, String::new(), client.now);
     client.session.connect(client.now);
@@ -479,7 +459,7 @@ fn disconnecting_during_a_trial_does_not_cause_a_fallback() {
 
 #[test]
 fn a_websocket_that_has_worked_is_used_again_after_an_outage() {
-    let mut client = TestClient::with(policy(), Some(Fallback::new(2 * SECOND, FallbackMemory::default())));
+    let mut client = TestClient::with(policy(), Some(Fallback::new(2 * SECOND)));
     // The last outage ends on a network that blocks WebSockets.
     for (failed_polls, is_blocked) in [(0, false), (1, false), (0, false), (2, true)] {
         assert!(!client.session.retry_websocket(client.now));
@@ -541,8 +521,7 @@ fn a_topic_can_be_joined_again_after_the_server_has_closed_its_channel() {
 
 #[test]
 fn cl_j18_long_poll_replaces_a_blocked_websocket_and_is_remembered() {
-    let memory = FallbackMemory::default();
-    let fallback = || Some(Fallback::new(2 * SECOND, memory.clone()));
+    let fallback = || Some(Fallback::new(2 * SECOND));
     let mut client = TestClient::with(policy(), fallback());
     // The WebSocket opens, but no message gets through.
     client.advance_clock(SECOND);
@@ -551,10 +530,14 @@ fn cl_j18_long_poll_replaces_a_blocked_websocket_and_is_remembered() {
     client.advance_clock(2 * SECOND);
     client.expect(&["hang up 1001 ", "poll"]);
     client.open_connection();
-    assert!(memory.recall());
-    // The next socket uses long poll at once, without trying a WebSocket.
+    // The next attempt uses long poll, without trying a WebSocket.
+    client.lose_connection(CloseCode::ABNORMAL);
+    client.advance_clock(SECOND);
+    client.expect(&["poll"]);
+
     let mut next = TestClient::with(policy(), fallback());
-    next.expect(&["poll"]);
+    next.lose_connection(CloseCode::ABNORMAL);
+    next.expect(&["connect", "poll"]);
     // If long poll fails too, a blocked WebSocket was not the cause, so the client tries a WebSocket again.
     next.lose_connection(CloseCode::ABNORMAL);
     next.advance_clock(SECOND);
@@ -563,7 +546,6 @@ fn cl_j18_long_poll_replaces_a_blocked_websocket_and_is_remembered() {
     next.receive(r#"[null,"1","phoenix","phx_reply",{"response":{},"status":"ok"}]"#);
     next.advance_clock(20 * SECOND);
     next.expect(&["> 0 1 phoenix heartbeat {}"]);
-    assert!(!memory.recall());
     // A WebSocket that has worked once is tried again after any loss.
     next.lose_connection(CloseCode::ABNORMAL);
     next.advance_clock(Duration::from_millis(250));
