@@ -104,9 +104,11 @@ pub use socket::Socket;
 pub use state::{ChannelState, ConnectionEnd, SocketState};
 #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
 pub use wingbeat_client::{self as client, ConnectOptions, DialOptions, Proxy, TlsOptions};
+#[cfg(feature = "msgpack")]
+pub use wingbeat_phoenix::Msgpack;
 pub use wingbeat_phoenix::{
-    self as phoenix, ClientSerializer, FromEvent, Incoming, IntoPayload, Msgpack, Payload, PayloadError, RawEvent,
-    RawPayload, V1Json, V2Json,
+    self as phoenix, ClientSerializer, FromEvent, Incoming, IntoPayload, Payload, PayloadError, RawEvent, RawPayload,
+    V1Json, V2Json,
 };
 pub use wingbeat_websocket::CloseCode;
 pub use wingbeat_websocket::handshake::InvalidUri;

@@ -96,7 +96,9 @@ pub use telemetry::{
     ChannelStats, ObservedConnect, ObservedJoin, ObservedLimit, ObservedPush, ObservedTerminate, Observer, Verdict,
 };
 pub use tracing::Level;
-pub use wingbeat_phoenix::{IntoPayload, Msgpack, Payload, PayloadError, RawEvent, Serializer, Topic, V1Json, V2Json};
+#[cfg(feature = "msgpack")]
+pub use wingbeat_phoenix::Msgpack;
+pub use wingbeat_phoenix::{IntoPayload, Payload, PayloadError, RawEvent, Serializer, Topic, V1Json, V2Json};
 pub use wingbeat_token as token;
 pub use wingbeat_transport::options::{CheckOrigin, OriginPattern};
 pub use wingbeat_transport::workers::ConnectionId;

@@ -2,6 +2,7 @@
 //! gives their text for logs, without values from the payload, which may be secret. It finds these values by the
 //! wording of serde's errors.
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::{String, ToString};
 
@@ -28,7 +29,7 @@ pub enum DecodeError {
     },
     /// The frame isn't valid MessagePack, or doesn't have the shape of a message.
     #[error("not a message: {0}")]
-    Msgpack(rmp_serde::decode::Error),
+    Msgpack(Box<dyn core::error::Error + Send + Sync>),
     /// This serializer does not support frames of this kind, `text` or `binary`.
     #[error("{0} frames are not supported by this serializer")]
     Kind(&'static str),
@@ -39,8 +40,8 @@ impl DecodeError {
     pub fn outline(&self) -> String {
         match self {
             Self::Json(error) => outline(error),
-            // These two kinds of errors can quote data from the frame, so a fixed text replaces theirs.
-            Self::Msgpack(rmp_serde::decode::Error::Uncategorized(_) | rmp_serde::decode::Error::Syntax(_)) => {
+            #[cfg(feature = "msgpack")]
+            Self::Msgpack(error) if crate::serializer::msgpack::may_quote_frame(&**error) => {
                 "not a message: MessagePack of another shape".to_string()
             }
             Self::Msgpack(_) | Self::Bytes { .. } | Self::Kind(_) => self.to_string(),
@@ -69,7 +70,7 @@ pub enum EncodeError {
     /// The JSON cannot be converted to MessagePack: it is nested too deeply, or has a number that is too large for a
     /// float.
     #[error("the message cannot be written as MessagePack: {0}")]
-    Msgpack(rmp_serde::encode::Error),
+    Msgpack(Box<dyn core::error::Error + Send + Sync>),
     /// The payload could not be serialized.
     #[error(transparent)]
     Payload(#[from] PayloadError),

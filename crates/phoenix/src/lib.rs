@@ -50,7 +50,9 @@ pub use message::{Message, MessageBuf, Name, Outgoing, events};
 pub use payload::{IntoPayload, Payload, PayloadRef};
 pub use readable::PayloadCheck;
 pub use reference::{Ref, RefBuf};
-pub use serializer::{ClientSerializer, Msgpack, Serializer, V1Json, V2Json};
+#[cfg(feature = "msgpack")]
+pub use serializer::Msgpack;
+pub use serializer::{ClientSerializer, Serializer, V1Json, V2Json};
 pub use topic::{PatternError, Topic};
 pub use unchecked::UncheckedMessage;
 pub use version::{Requirement, Version};

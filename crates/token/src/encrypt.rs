@@ -8,7 +8,8 @@ use serde::Serialize;
 use wingbeat_base::{random_bytes, wall_time};
 
 use super::payload::TokenPayload;
-use super::{SignError, SignOptions, Tokens, fits};
+use super::sign::fits;
+use super::{SignError, SignOptions, Tokens};
 
 /// The associated data. It is the name of a former cipher, kept so that old tokens can still be decrypted.
 pub(super) const ASSOCIATED_DATA: &[u8] = b"A128GCM";

@@ -15,7 +15,9 @@
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+#[cfg(feature = "encrypted-tokens")]
 mod decrypt;
+#[cfg(feature = "encrypted-tokens")]
 mod encrypt;
 #[allow(missing_docs, reason = "only the hidden module `hooks` exports it")]
 mod etf;
@@ -30,6 +32,8 @@ mod sign;
 mod terms;
 mod validity;
 mod verify;
+#[cfg(not(feature = "encrypted-tokens"))]
+mod without_encryption;
 
 #[cfg(test)]
 mod tests;
@@ -44,7 +48,6 @@ pub use validity::Validity;
 pub use verify::{Dated, TokenError, VerifyOptions};
 
 use keys::TokenKeys;
-use sign::fits;
 
 /// The minimum length of a `secret_key_base`: 20 bytes.
 pub const MIN_SECRET_BYTES: usize = 20;

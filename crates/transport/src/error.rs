@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 
 use crate::mount::network::NetworkError;
 use crate::options::origin::OriginError;
-use crate::server::tls::TlsError;
 
 /// The maximum number of addresses that a server listens on. Their indices are stored as `u8`.
 pub(crate) const MAX_LISTENERS: usize = 64;
@@ -51,7 +50,7 @@ pub enum Error {
     Signals(#[source] io::Error),
 }
 
-wingbeat_base::debug_as_sentence!(Error, TlsError, OriginError, NetworkError);
+wingbeat_base::debug_as_sentence!(Error, OriginError, NetworkError);
 
 #[cfg(test)]
 mod tests {

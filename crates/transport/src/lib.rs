@@ -1,5 +1,9 @@
 #![cfg_attr(not(doctest), doc = include_str!("../README.md"))]
 #![cfg_attr(docsrs, feature(doc_cfg))]
+#![cfg_attr(
+    not(feature = "tls"),
+    allow(dead_code, reason = "shared modules have parts that only TLS or HTTP/2 uses, and a full build checks them")
+)]
 #![allow(
     clippy::redundant_closure_for_method_calls,
     reason = "the path of a method of `LifeMut` has one lifetime, but `change_life` needs a function for all"
@@ -68,6 +72,7 @@ pub use crate::handler::{Handler, Info};
 #[cfg(feature = "axum")]
 pub use crate::http::extractor::WebSocketUpgrade;
 pub use crate::http::not_found;
+#[cfg(feature = "tls")]
 #[doc(inline)]
 pub use crate::listen::TlsConfig;
 pub use crate::message::EncodedMessage;

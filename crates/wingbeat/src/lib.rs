@@ -18,6 +18,8 @@ mod recent_ids;
 pub use broker::with_broker;
 pub use recent_ids::{OnceError, RecentIds};
 pub use wingbeat_channels as channels;
+#[cfg(feature = "msgpack")]
+pub use wingbeat_channels::Msgpack;
 #[cfg(feature = "testing")]
 pub use wingbeat_channels::testing;
 #[cfg(feature = "typescript")]
@@ -25,10 +27,10 @@ pub use wingbeat_channels::typescript;
 pub use wingbeat_channels::{
     ApiOptions, Ask, AskError, Broadcast, BroadcastError, BroadcastKey, CallError, Caller, Channel, ChannelHandle,
     Config, ConnectInfo, Context, DROPPED, Delivery, Endpoint, EndpointHandle, Error, History, Info, Intercepted,
-    Joined, Lagged, Limit, LoginTime, LongPollOptions, MountOptions, Msgpack, Outcome, Param, Params, Payload,
-    Presence, PresenceOptions, PushError, Rate, RateError, RateLimits, RawEvent, Reason, Refusal, Reply, ReplyError,
-    RevokeError, RouteOptions, Routes, Running, Socket, SocketRef, SubscribeError, Subscription, Topic, TrackError,
-    Tracked, TryChannel, View, WhenSlow, online, presence, pubsub, token,
+    Joined, Lagged, Limit, LoginTime, LongPollOptions, MountOptions, Outcome, Param, Params, Payload, Presence,
+    PresenceOptions, PushError, Rate, RateError, RateLimits, RawEvent, Reason, Refusal, Reply, ReplyError, RevokeError,
+    RouteOptions, Routes, Running, Socket, SocketRef, SubscribeError, Subscription, Topic, TrackError, Tracked,
+    TryChannel, View, WhenSlow, online, presence, pubsub, token,
 };
 #[cfg(feature = "client")]
 pub use wingbeat_channels_client as channels_client;

@@ -325,7 +325,11 @@ impl MountState {
         let found = self.versions.iter().find(|(requirement, _)| requirement.matches(version));
         if found.is_none() {
             let expected: Vec<_> = self.versions.iter().map(|(requirement, _)| requirement.to_string()).collect();
-            tracing::warn!(vsn = %version, ?expected, "refused a client: no serializer supports its vsn");
+            // Clients ask for MessagePack with this version, as the docs of `Msgpack` recommend.
+            let is_msgpack = version.to_string().starts_with("3.");
+            let hint =
+                is_msgpack.then_some("MessagePack needs the `msgpack` feature and `MountOptions::with_serializer`");
+            tracing::warn!(vsn = %version, ?expected, hint, "refused a client: no serializer supports its vsn");
         }
         found.map(|(_, serializer)| *serializer)
     }

@@ -3,7 +3,9 @@
 
 mod client;
 mod json;
-mod msgpack;
+#[cfg(feature = "msgpack")]
+pub(crate) mod msgpack;
+#[cfg(feature = "msgpack")]
 mod transcode;
 mod v1_json;
 mod v2_binary;
@@ -14,6 +16,7 @@ use core::any::Any;
 use core::fmt;
 
 pub use client::ClientSerializer;
+#[cfg(feature = "msgpack")]
 pub use msgpack::Msgpack;
 pub use v1_json::V1Json;
 pub use v2_json::V2Json;

@@ -51,7 +51,7 @@ impl Serializer for Msgpack {
                 // `repaired` has the same length as the frame, so a binary payload in it can be borrowed from the same
                 // offset of the frame.
                 let repaired = replace_halves(bytes);
-                let payload = to_json(&repaired, scratch).map_err(DecodeError::Msgpack)?;
+                let payload = to_json(&repaired, scratch).map_err(|error| DecodeError::Msgpack(error.into()))?;
                 payload.map(|part| {
                     let start = part.as_ptr() as usize - repaired.as_ptr() as usize;
                     &bytes[start..][..part.len()]
@@ -235,8 +235,13 @@ fn append(
     });
     written.map_err(|error| {
         output.truncate(start);
-        EncodeError::Msgpack(error)
+        EncodeError::Msgpack(error.into())
     })
+}
+
+/// Whether the text of a decoder's error can quote data from the frame.
+pub(crate) fn may_quote_frame(error: &(dyn core::error::Error + 'static)) -> bool {
+    matches!(error.downcast_ref(), None | Some(decode::Error::Uncategorized(_) | decode::Error::Syntax(_)))
 }
 
 /// A part of a message to write.

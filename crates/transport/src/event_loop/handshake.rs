@@ -24,6 +24,7 @@ use crate::event_loop::opening::{handle_answer, respond};
 use crate::http::config::PREFACE;
 use crate::http::permit::HttpPermit;
 use crate::mount::decision::ask;
+use crate::mount::missing_features::refuse_protocol;
 use crate::mount::refusal::{TOO_MANY, refuse};
 use crate::mount::request::RequestSource;
 use crate::mount::{AnyMount, Request, proxy_protocol};
@@ -122,6 +123,10 @@ impl Handshakes {
             if PREFACE.starts_with(input) {
                 return None;
             }
+        }
+        if let Some(refusal) = refuse_protocol(input) {
+            respond(&mut cx, refusal);
+            return Some(input.len());
         }
 
         let limits = self.server.head_limits;

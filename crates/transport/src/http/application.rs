@@ -11,8 +11,13 @@ use hyper::body::Incoming;
 use parking_lot::Mutex;
 
 use crate::http::HttpService;
+#[cfg(feature = "http2")]
 use crate::http::intake::StreamReader;
 use crate::mount::http_mount::BoxError;
+
+/// Only a request over HTTP/2 has a reader.
+#[cfg(not(feature = "http2"))]
+type StreamReader = std::convert::Infallible;
 
 pub(crate) type ApplicationBody = UnsyncBoxBody<Bytes, BodyFailure>;
 
@@ -32,6 +37,9 @@ impl ErasedService {
         B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
     {
         let respond = move |request, reader: Option<StreamReader>| -> PendingResponse {
+            #[cfg(not(feature = "http2"))]
+            let None = reader;
+            #[cfg(feature = "http2")]
             if let Some(reader) = reader {
                 #[cfg(feature = "axum")]
                 if let Some(router) = (&service as &dyn std::any::Any).downcast_ref() {
@@ -65,7 +73,7 @@ impl ErasedService {
 }
 
 /// A router accepts any type of body, and so also one that reports how far it was read. Other services need hyper's.
-#[cfg(feature = "axum")]
+#[cfg(all(feature = "axum", feature = "http2"))]
 fn respond_with_router(
     router: &axum::Router,
     request: http::Request<Incoming>,

@@ -18,6 +18,7 @@ use crate::http::routed::RoutedUpgrade;
 use crate::http::upgrade::{self, PendingHandshake};
 use crate::mount::accept::Accept;
 use crate::mount::handshake::Handshake;
+use crate::mount::missing_features::refuse_extended_connect;
 use crate::mount::refusal::{GOING_DOWN, refuse};
 use crate::mount::{PathParams, Request, raw};
 use crate::options::SocketOptions;
@@ -176,7 +177,8 @@ impl WebSocketUpgrade {
     }
 
     fn extract(head: &Parts, variables: Option<&RawPathParams>) -> Result<Self, http::Response<Bytes>> {
-        let handshake = Handshake::parse(head).map_err(|error| error.response());
+        let handshake =
+            Handshake::parse(head).map_err(|error| refuse_extended_connect(head).unwrap_or_else(|| error.response()));
         let Some(routed) = head.extensions.get::<Weak<RoutedUpgrade>>() else {
             // Report the missing setup only for a valid handshake.
             handshake?;

@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use wingbeat_websocket::handshake::write_response_head;
 
 use crate::clock::timeout;
-use crate::http::http2::MAX_UNSENT_BYTES;
+use crate::http::MAX_UNSENT_BYTES;
 use crate::http::permit::HttpPermit;
 use crate::http::rewound::RewoundStream;
 use crate::http::upgrade::MountResponse;

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::task::AtomicWaker;
 use http::{Method, StatusCode};
 use http_body::Body as _;
@@ -31,7 +32,7 @@ use crate::http::rewound::RewoundStream;
 use crate::http::routed::RoutedUpgrade;
 use crate::http::timer::{HyperTimer, sleep};
 use crate::http::upgrade::{self, Placement};
-use crate::http::{HttpContext, log_end, stopped};
+use crate::http::{HttpContext, MAX_UNSENT_BYTES, log_end, stopped};
 use crate::id::WorkerId;
 use crate::mount::http_mount::{BodyError, BodyFeed, ResponseBody};
 use crate::mount::refusal::refuse_for_now;
@@ -39,11 +40,7 @@ use crate::mount::request::RequestSource;
 use crate::observer::limits::note_limit;
 use crate::server::descriptors::RESERVE_TIME;
 use crate::server::state::ServerState;
-use crate::stream::{Http2Input, HyperRead};
-
-/// How many unsent bytes the kernel may buffer for the connection, and hyper for each stream. All further output of a
-/// WebSocket stays in its output queue, where the limits apply and the worker sees the progress of a slow client.
-pub(super) const MAX_UNSENT_BYTES: u32 = 32 << 10;
+use crate::stream::{AsyncStream, Http2Input, HyperRead, Stream};
 
 /// The idle timeout of a connection that opens while the server has no memory for idle ones.
 const FULL_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -56,7 +53,10 @@ impl HttpContext {
     ///
     /// The task lives as long as the connection's WebSockets, so it captures only the values that it needs. The future
     /// of an `async fn` would also keep space for all its arguments, and for the arguments of its callers.
-    pub(super) fn spawn_http2(self, mut io: RewoundStream, source: RequestSource, permit: HttpPermit) {
+    pub(super) fn spawn_http2(self, mut stream: Stream, early: Bytes, source: RequestSource, permit: HttpPermit) {
+        stream.limit_unsent(MAX_UNSENT_BYTES);
+        let Ok(stream) = AsyncStream::new(stream) else { return };
+        let mut io = RewoundStream::new(early, stream);
         let max_idle_timeout =
             if self.server.quota.has_space_for_idle() { self.max_idle_timeout(&permit) } else { FULL_IDLE_TIMEOUT };
         let idle_timeout = self.server.config.http2.idle_timeout.min(max_idle_timeout);
@@ -111,7 +111,7 @@ fn answer(
     async move {
         let (mut head, body) = request.into_parts();
         upgrade::join_cookies(&mut head);
-        if let Some(response) = upgrade::check_connect(&head)? {
+        if let Some(response) = upgrade::check_connect(&head).map_err(|_| h2::Reason::PROTOCOL_ERROR)? {
             return Ok(response.map(Either::Right));
         }
         let mut request = http::Request::from_parts(head, body);

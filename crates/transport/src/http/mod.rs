@@ -15,13 +15,16 @@ pub(crate) mod application;
 #[cfg(feature = "axum")]
 mod attached;
 pub(crate) mod config;
+#[cfg(feature = "http2")]
 mod executor;
 #[cfg(feature = "axum")]
 pub(crate) mod extractor;
 mod fed_response;
 mod http1;
+#[cfg(feature = "http2")]
 pub(crate) mod http2;
 mod idle_timer;
+#[cfg(feature = "http2")]
 pub(crate) mod intake;
 pub(crate) mod mounted;
 pub(crate) mod permit;
@@ -42,7 +45,6 @@ use tokio::sync::watch;
 use tower_service::Service;
 
 use crate::http::application::ErasedService;
-use crate::http::config::PREFACE;
 use crate::http::permit::HttpPermit;
 use crate::http::rewound::RewoundStream;
 use crate::id::WorkerId;
@@ -58,6 +60,11 @@ const MAX_IDLE_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// The idle timeout of an HTTP connection that opens while a connection limit is nearly reached. It is short, so that
 /// idle connections cannot keep new clients out.
 const CROWDED_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How many unsent bytes the kernel may buffer for an HTTP/2 connection or a streamed response, and hyper for each
+/// HTTP/2 stream. All further output stays in the output queue, where the limits apply and the worker sees the progress
+/// of a slow client.
+const MAX_UNSENT_BYTES: u32 = 32 << 10;
 
 /// A service that handles the HTTP requests that don't match a mount.
 ///
@@ -106,14 +113,13 @@ pub(crate) struct HttpContext {
 impl HttpContext {
     /// Serves `stream` in a new task, until it ends, is upgraded, or the server stops. `early` has the bytes that the
     /// worker has already read.
-    pub(crate) fn spawn(self, mut stream: Stream, early: Bytes, source: RequestSource, permit: HttpPermit) {
-        let is_http2 = early.starts_with(PREFACE);
-        if is_http2 {
-            stream.limit_unsent(http2::MAX_UNSENT_BYTES);
+    pub(crate) fn spawn(self, stream: Stream, early: Bytes, source: RequestSource, permit: HttpPermit) {
+        #[cfg(feature = "http2")]
+        if early.starts_with(config::PREFACE) {
+            return self.spawn_http2(stream, early, source, permit);
         }
         let Ok(stream) = AsyncStream::new(stream) else { return };
-        let io = RewoundStream::new(early, stream);
-        if is_http2 { self.spawn_http2(io, source, permit) } else { self.spawn_http1(io, source, permit) }
+        self.spawn_http1(RewoundStream::new(early, stream), source, permit);
     }
 
     fn max_idle_timeout(&self, permit: &HttpPermit) -> Duration {

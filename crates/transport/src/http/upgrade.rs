@@ -25,6 +25,7 @@ use crate::id::WorkerId;
 use crate::mount::decision::{ask, ask_http, decide};
 use crate::mount::handshake::protocol;
 use crate::mount::http_mount::{BoxError, HttpMount, RequestBody, ResponseBody};
+use crate::mount::missing_features::refuse_extended_connect;
 use crate::mount::refusal::refuse;
 use crate::mount::request::RequestSource;
 use crate::mount::{AnyMount, Mount, PathParams, Request, Upgrade};
@@ -48,13 +49,19 @@ pub(crate) struct Placement {
     pub(crate) guard: Option<Box<dyn Http2Input>>,
 }
 
+/// An extended CONNECT breaks the rules of HTTP/2.
+pub(crate) struct MalformedConnect;
+
 /// Checks CONNECT requests before a mount gets them. Returns the response if the request must be refused.
 ///
 /// # Errors
 /// The request is malformed, so the stream must be reset (RFC 9113 §8.1.1).
-pub(crate) fn check_connect(head: &http::request::Parts) -> Result<Option<MountResponse>, h2::Error> {
+pub(crate) fn check_connect(head: &http::request::Parts) -> Result<Option<MountResponse>, MalformedConnect> {
     if head.method != http::Method::CONNECT {
         return Ok(None);
+    }
+    if let Some(refusal) = refuse_extended_connect(head) {
+        return Ok(Some(refusal.map(ResponseBody::new)));
     }
     let Some(protocol) = protocol(head) else {
         return Ok(Some(refuse(StatusCode::BAD_REQUEST, "this server is not a proxy").map(ResponseBody::new)));
@@ -62,7 +69,7 @@ pub(crate) fn check_connect(head: &http::request::Parts) -> Result<Option<MountR
     match ConnectRequest::parse(head, protocol) {
         Err(ConnectError::Malformed(why)) => {
             tracing::debug!(why, "an extended CONNECT is malformed");
-            Err(h2::Reason::PROTOCOL_ERROR.into())
+            Err(MalformedConnect)
         }
         Err(error @ ConnectError::Protocol(_)) => Ok(error.response().map(|response| response.map(ResponseBody::new))),
         // Leave all other errors to the mount, which may want to refuse the request for another reason first.

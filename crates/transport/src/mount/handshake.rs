@@ -84,8 +84,15 @@ impl From<ConnectRequest> for Handshake {
 }
 
 /// The value of `:protocol` (RFC 8441 §4); `None` if the request is not an extended CONNECT.
+#[cfg(feature = "http2")]
 pub(crate) fn protocol(head: &Parts) -> Option<&str> {
     head.extensions.get::<hyper::ext::Protocol>().map(hyper::ext::Protocol::as_str)
+}
+
+/// hyper has the type of `:protocol` only with HTTP/2.
+#[cfg(not(feature = "http2"))]
+pub(crate) fn protocol(_: &Parts) -> Option<&str> {
+    None
 }
 
 /// The error returned when a handshake is invalid, or when the server selects a subprotocol or extension that the

@@ -12,6 +12,7 @@ pub(crate) mod direct;
 pub(crate) mod forwarded;
 pub(crate) mod handshake;
 pub(crate) mod http_mount;
+pub(crate) mod missing_features;
 pub(crate) mod network;
 pub(crate) mod origin;
 pub(crate) mod proxy_protocol;

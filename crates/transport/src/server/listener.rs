@@ -6,7 +6,10 @@ use std::path::{Path, PathBuf};
 use super::running::ListenAddress;
 use crate::mount::forwarded::{ForwardedFields, TrustedProxies};
 use crate::mount::network::{Network, any_contains};
+#[cfg(feature = "tls")]
 use crate::server::tls::TlsConfig;
+#[cfg(not(feature = "tls"))]
+use crate::stream::without_tls::TlsConfig;
 
 /// An address to listen on, with its own settings.
 ///
@@ -75,6 +78,7 @@ impl Listener {
     }
 
     /// Serves TLS with this certificate and key.
+    #[cfg(feature = "tls")]
     #[must_use]
     pub fn with_tls(self, tls: TlsConfig) -> Self {
         Self { tls: Some(tls), ..self }
@@ -82,7 +86,8 @@ impl Listener {
 
     /// Sets whether the listener accepts HTTP/2 in addition to HTTP/1.1.
     ///
-    /// Default: `true`. HTTP/2 must also be enabled in [`Config::http2`](crate::Config::http2).
+    /// Default: `true`. HTTP/2 also needs the `http2` feature, and must be enabled in
+    /// [`Config::http2`](crate::Config::http2).
     #[must_use]
     pub fn with_http2(self, http2: bool) -> Self {
         Self { http2, ..self }

@@ -21,6 +21,7 @@ pub(crate) mod service_hold;
 pub(crate) mod shutdown;
 mod spread;
 pub(crate) mod state;
+#[cfg(feature = "tls")]
 pub(crate) mod tls;
 mod worker_thread;
 

@@ -17,7 +17,6 @@ use crate::options::drain::Drain;
 use crate::server::distributor::Distributor;
 use crate::server::listener::{BindTarget, Listener};
 use crate::server::state::ServerState;
-use crate::server::tls::TlsError;
 use crate::system::{Signal, Signals};
 use crate::worker::workers::Workers;
 
@@ -95,7 +94,8 @@ impl Running {
     /// # Errors
     /// Returns an error for the first certificate or key that can't be used. That listener and all later ones keep
     /// their old certificates.
-    pub fn reload_tls(&self) -> Result<(), TlsError> {
+    #[cfg(feature = "tls")]
+    pub fn reload_tls(&self) -> Result<(), crate::listen::TlsError> {
         for tls in self.server.listeners.iter().filter_map(|listener| listener.tls.as_ref()) {
             tls.reload()?;
         }

@@ -80,7 +80,7 @@ impl ServerState {
 
     /// Whether a listener accepts HTTP/2.
     pub(crate) fn speaks_http2(&self, listener: u8) -> bool {
-        self.config.http2.is_enabled && self.listener(listener).http2
+        cfg!(feature = "http2") && self.config.http2.is_enabled && self.listener(listener).http2
     }
 }
 

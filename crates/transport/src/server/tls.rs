@@ -285,6 +285,8 @@ pub enum TlsError {
     },
 }
 
+wingbeat_base::debug_as_sentence!(TlsError);
+
 fn explain(error: &PemError) -> String {
     match error {
         PemError::NoItemsFound => "there is no private key in it".to_owned(),

@@ -10,7 +10,10 @@ mod http2;
 pub(crate) mod memory;
 pub(crate) mod memory_limits;
 mod polled;
+#[cfg(feature = "tls")]
 mod tls;
+#[cfg(not(feature = "tls"))]
+pub(crate) mod without_tls;
 
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
@@ -22,7 +25,10 @@ pub(crate) use self::asynchronous::AsyncStream;
 pub(crate) use self::http2::{ForeignInput, Http2Input, HyperRead};
 use self::memory::{MemoryStream, Transfer};
 pub(crate) use self::polled::{PolledIo, PolledStream};
+#[cfg(feature = "tls")]
 pub(crate) use self::tls::TlsStream;
+#[cfg(not(feature = "tls"))]
+pub(crate) use self::without_tls::TlsStream;
 use crate::budget::output::OutputLedger;
 use crate::system::{DeliveryProgress, Poller, ReadOutcome, SentBytes, Socket};
 

@@ -1,6 +1,7 @@
 //! The client's side of each serializer: writes messages to a server, and reads its frames. A reply arrives as one
 //! payload, which is split into status and response here.
 
+#[cfg(feature = "msgpack")]
 mod msgpack;
 mod v1_json;
 mod v2_binary;
