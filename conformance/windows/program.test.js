@@ -111,6 +111,6 @@ test("a new project names the checkout in the forms that cargo reads", (t) => {
     const ended = run(["new", name, option, onDrive(checkout)], { cwd });
     assert.equal(ended.status, 0, ended.stderr);
     const manifest = readFileSync(join(cwd, name, "Cargo.toml"), "utf8");
-    assert.ok(manifest.includes(`wingbeat = { ${source} }`), manifest);
+    assert.ok(manifest.includes(`wingbeat = { ${source}, `), manifest);
   }
 });

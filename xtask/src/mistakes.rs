@@ -1,6 +1,6 @@
 //! Compiles programs with typical mistakes, and compares the compiler's errors with the `.stderr` file beside each
-//! program. Each error must name the cause. The programs are test targets of `wingbeat-channels` that no other build
-//! selects, so they share its compiled dependencies.
+//! program. Each error must name the cause. The programs are test targets that no other build selects, so they
+//! share the compiled dependencies of the workspace.
 
 use std::fs;
 
@@ -10,8 +10,29 @@ use cargo_metadata::diagnostic::DiagnosticLevel;
 use crate::tally::Tally;
 use crate::workspace::{Failure, PINNED_RUST, Workspace};
 
-const FOLDER: &str = "crates/channels/tests/mistakes";
-const PROGRAMS: [&str; 2] = ["declared", "waiting"];
+/// A program that must not compile.
+struct Program {
+    folder: &'static str,
+    name: &'static str,
+    /// The options of cargo that select the packages and their features.
+    selection: &'static [&'static str],
+}
+
+impl Program {
+    const fn of_channels(name: &'static str) -> Self {
+        Self { folder: "crates/channels/tests/mistakes", name, selection: &["--workspace", "--all-features"] }
+    }
+}
+
+const PROGRAMS: &[Program] = &[
+    Program::of_channels("declared"),
+    Program::of_channels("waiting"),
+    Program {
+        folder: "conformance/features",
+        name: "missing",
+        selection: &["--package", "wingbeat-conformance-features"],
+    },
+];
 
 /// Compiles each program, and compares its errors with the expected ones. Each program counts as one test.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
@@ -21,8 +42,10 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
             &format!("the expected ones are those of Rust {PINNED_RUST}"),
         ));
     }
-    for name in PROGRAMS {
-        let (found, expected) = (errors(workspace, name)?, format!("{FOLDER}/{name}.stderr"));
+    for program in PROGRAMS {
+        let Program { folder, name, .. } = program;
+        let found = errors(workspace, program)?;
+        let expected = format!("{folder}/{name}.stderr");
         if found != fs::read_to_string(workspace.root.join(&expected))? {
             let copy = workspace.target.join(format!("{name}.stderr"));
             fs::write(&copy, &found)?;
@@ -34,9 +57,9 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
 }
 
 /// The errors of the compiler for one program.
-fn errors(workspace: &Workspace, name: &str) -> Result<String, Failure> {
-    let build = ["build", "--workspace", "--all-features", "--locked", "--message-format", "json", "--test", name];
-    let (_, output) = workspace.try_run(&mut workspace.cargo(build))?;
+fn errors(workspace: &Workspace, program: &Program) -> Result<String, Failure> {
+    let build = ["build", "--locked", "--message-format", "json", "--test", program.name];
+    let (_, output) = workspace.try_run(workspace.cargo(build).args(program.selection))?;
     let errors = Message::parse_stream(output.as_bytes()).filter_map(|message| match message {
         Ok(Message::CompilerMessage(it)) if it.message.level == DiagnosticLevel::Error => it.message.rendered,
         _ => None,

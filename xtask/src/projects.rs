@@ -21,7 +21,7 @@ use tutorial::Tutorial;
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The most crates that a plain project and its tests may need. Each makes a new user's first build longer.
-const MAX_DEPENDENCIES: usize = 150;
+const MAX_DEPENDENCIES: usize = 110;
 
 /// Builds and tests all projects.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
@@ -42,6 +42,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
 
     let tutorial = Tutorial::read(&workspace.root)?;
     let project = tutorial.create_project(&projects, &url)?;
+    projects.check_dependencies(&project)?;
     projects.share_build_settings(&project)?;
     tally += projects.test(&project)?;
     let announce = OsStr::new(&tutorial.announce);
@@ -109,7 +110,7 @@ impl<'w> ProjectsFolder<'w> {
         Ok(fs::write(manifest, content)?)
     }
 
-    /// Fails if the project or its tests need more than [`MAX_DEPENDENCIES`] crates.
+    /// Fails if the project or its tests need more than [`MAX_DEPENDENCIES`] crates, or compile C.
     fn check_dependencies(&self, project: &Path) -> Result<(), Failure> {
         fs::copy(self.workspace.root.join("Cargo.lock"), project.join("Cargo.lock"))?;
         let mut tree = self.workspace.cargo(["tree", "--prefix", "none", "--edges", "normal,build,dev"]);
@@ -117,6 +118,9 @@ impl<'w> ProjectsFolder<'w> {
         let tree = String::from_utf8_lossy(&tree);
         // The first line is the project itself.
         let names: BTreeSet<&str> = tree.lines().skip(1).filter_map(|line| line.split_whitespace().next()).collect();
+        if names.contains("cc") {
+            return Err(Failure(format!("expected no dependency that compiles C, found `cc` among {names:?}")));
+        }
         match names.len() {
             1..=MAX_DEPENDENCIES => Ok(()),
             found => Err(Failure(format!("expected up to {MAX_DEPENDENCIES} dependencies, found {found}: {names:?}"))),

@@ -284,7 +284,7 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[BROKERS, POSTGRES, &[program("python3"), Tool::System { package: "iproute2", file: "ip" }]]),
 
     Step::new("features", Computes, features,
-        "builds without default features").long(),
+        "builds without default features, and a server that names the feature it lacks").long(),
     Step::new("guard", Computes, guard::check,
         "the instructions that hot functions take").needs(&[VALGRIND]).long(),
     Step::new("wasm-build", Computes, wasm::build,
@@ -325,8 +325,12 @@ fn features(workspace: &Workspace) -> Result<Tally, Failure> {
         workspace,
         "check --workspace --exclude wingbeat-cli --exclude wingbeat-fuzz --no-default-features --locked",
     )?;
-    // Alone, because other packages enable a TLS provider.
-    cargo(workspace, "check --package wingbeat --no-default-features --features client,nats,postgres,redis --locked")?;
+    // Alone, because other packages enable TLS and a provider. Users with a path dependency see our warnings.
+    for features in ["", "axum,http2,jwt,rooms,supabase,testing", "client,jwks,jwt,nats,postgres,redis", "tls"] {
+        let check = ["check", "--package", "wingbeat", "--no-default-features", "--locked", "--features", features];
+        workspace.run_linted(&mut workspace.cargo(check))?;
+    }
+    cargo(workspace, "test --package wingbeat-conformance-features --test refusals --locked")?;
     // Alone, because other packages enable the brokers and the inspector in the crate `wingbeat`.
     cargo(workspace, "check --package wingbeat-cli --no-default-features --locked")
 }

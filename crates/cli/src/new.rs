@@ -169,10 +169,11 @@ fn check_name(name: &str) -> Result<(), String> {
 }
 
 fn manifest(content: &str, kind: ProjectKind, source: &DependencySource, is_nested: bool) -> String {
-    let features = if kind == ProjectKind::TypeScript { ", features = [\"typescript\"]" } else { "" };
+    let features = if kind == ProjectKind::TypeScript { r#""axum", "log", "typescript""# } else { r#""axum", "log""# };
+    let dependency = |features| source.to_toml(&format!(", default-features = false, features = [{features}]"));
     let mut manifest = content
-        .replace("{{wingbeat}}", &source.to_toml(features))
-        .replace("{{wingbeat with testing}}", &source.to_toml(", features = [\"testing\"]"));
+        .replace("{{wingbeat}}", &dependency(features))
+        .replace("{{wingbeat with testing}}", &dependency(r#""testing""#));
     if is_nested {
         manifest.push_str("\n# A workspace of its own, though its folder lies in another's.\n[workspace]\n");
     }
@@ -225,7 +226,8 @@ mod tests {
     fn what_a_project_depends_on() {
         let (_, template) = ProjectKind::Plain.templates().find(|(path, _)| *path == "Cargo.toml").unwrap();
         let manifest = |is_nested| manifest(&template, ProjectKind::Plain, &DependencySource::Published, is_nested);
-        let line = format!("wingbeat = {{ version = {:?} }}", env!("CARGO_PKG_VERSION"));
+        let features = r#"default-features = false, features = ["axum", "log"]"#;
+        let line = format!("wingbeat = {{ version = {:?}, {features} }}", env!("CARGO_PKG_VERSION"));
         assert!(manifest(false).lines().any(|other| other == line), "{}", manifest(false));
         assert!(!manifest(false).contains("[workspace]") && !manifest(false).contains("{{wingbeat"));
         assert!(manifest(true).contains("\n[workspace]\n"));

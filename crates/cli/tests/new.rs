@@ -17,7 +17,10 @@ fn ch_x7_a_new_project_is_complete() {
     let stdout = String::from_utf8_lossy(&made.stdout);
     assert!(stdout.contains("cd chat\n") && stdout.contains("cargo run\n"), "{stdout}");
     let manifest = fs::read_to_string(place.0.join("chat/Cargo.toml")).unwrap();
-    assert!(manifest.contains("\nwingbeat = { git = \"https://a.test/wingbeat\" }\n"), "{manifest}");
+    assert!(
+        manifest.contains("\nwingbeat = { git = \"https://a.test/wingbeat\", default-features = false, "),
+        "{manifest}"
+    );
     assert!(!manifest.contains("[workspace]"), "{manifest}");
     let secret = fs::read_to_string(place.0.join("chat/.cargo/config.toml")).unwrap();
     let secret = secret.split('"').nth(1).unwrap();
@@ -60,8 +63,10 @@ fn ch_x7_a_project_gets_wingbeat_from_where_the_program_was_installed_from() {
     assert!(made.status.success(), "{made:?}");
     let manifest = fs::read_to_string(place.0.join("chat/Cargo.toml")).unwrap();
     let source = r#"git = "https://a.test/wingbeat", rev = "0123abc""#;
-    assert!(manifest.contains(&format!("\nwingbeat = {{ {source} }}\n")), "{manifest}");
-    assert!(manifest.contains(&format!("\nwingbeat = {{ {source}, features = [\"testing\"] }}\n")), "{manifest}");
+    for features in [r#"["axum", "log"]"#, r#"["testing"]"#] {
+        let line = format!("\nwingbeat = {{ {source}, default-features = false, features = {features} }}\n");
+        assert!(manifest.contains(&line), "{manifest}");
+    }
 }
 
 #[test]
