@@ -32,6 +32,7 @@ const BREAKS: &[Break] = &[
     Break { step: "If you call `EndpointHandle::revoke` on a server with a state file", edits: &[] },
     Break { step: "If your socket has `expires_at` and `id` but no `reauth`**, it now reconnects", edits: &[] },
     Break { step: "If a test advances a paused clock", edits: &[] },
+    Break { step: "If you turn off the default features of a Wingbeat library", edits: &[] },
     Break { step: "If you read a `Subscription`", edits: &[] },
     Break { step: "If you rely on a push that doesn't parse to close its channel", edits: &[] },
     Break { step: "If you rely on `try_push` or `try_broadcast` to reject", edits: &[] },
