@@ -67,6 +67,7 @@ const fn is_discard(error: &PushError) -> bool {
         PushError::NotSent(_)
         | PushError::BufferFull
         | PushError::NotJoined
+        | PushError::AlreadyJoined(_)
         | PushError::Disconnected
         | PushError::Encode(_)
         | PushError::UserChanged => true,

@@ -71,8 +71,9 @@ impl Channel for Room {
 }
 
 async fn make_mistakes(cx: &mut Context<Room>) {
-    assert!(cx.try_push("event", "text").is_err());
-    assert!(matches!(cx.try_broadcast("event", "text"), Err(BroadcastError::Payload(_))));
+    let no_json = std::collections::BTreeMap::from([((0, 0), 0)]);
+    assert!(cx.try_push("event", &no_json).is_err());
+    assert!(matches!(cx.try_broadcast("event", &no_json), Err(BroadcastError::Payload(_))));
     assert!(matches!(cx.try_broadcast("phx_reply", json!({})), Err(BroadcastError::Reserved(_))));
     assert!(matches!(cx.broadcast_confirmed("event", json!({})).await, Err(BroadcastError::Joining)));
     assert!(matches!(cx.join_presence("bob", "text").await, Err(TrackError::NotAnObject(_))));

@@ -55,6 +55,7 @@ impl Model {
             "push" => vec![format!(r#"[{stamp},null,"{topic}","pushed",{{"x":1}}]"#)],
             "shout" => vec![format!(r#"[null,null,"{topic}","shout",{{"x":1}}]"#)],
             "silent" | "from" => Vec::new(),
+            "5" => vec![reply(&stamp, r#"{"reason":"invalid payload"}"#, "error")],
             _ => {
                 self.0.remove(topic);
                 match event {
@@ -80,7 +81,7 @@ fn random_conversations_follow_the_decision_table() {
             for n in 0..dice.roll(&[1, 2, 7, 40]) {
                 let (topic, event, join_ref) = (dice.roll(&TOPICS), dice.roll(&events), dice.roll(&REFS));
                 let message_ref = dice.roll(&["null", r#""r""#, "7"]);
-                // An event that is not a string crashes the channel.
+                // An event that is not a string gets an error reply.
                 let quote = if event == "5" { "" } else { "\"" };
                 sent.push(format!(r#"[{join_ref},{message_ref},"{topic}",{quote}{event}{quote},{{"x":1}}]"#));
                 let answers = model.answers(topic, event, join_ref, message_ref);

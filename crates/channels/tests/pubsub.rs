@@ -55,7 +55,7 @@ fn ch_a30_broadcasts_from_outside() {
         client.expect(&[r#"[null,null,"room:a","news",{"from":"server"}]"#]);
     }
     server.handle.broadcast("room:nobody", "news", json!({})).unwrap();
-    assert!(server.handle.broadcast("room:a", "news", json!("no object")).is_err());
+    assert!(server.handle.broadcast("room:a", "phx_close", json!({})).is_err());
     crowd[0].expect_silence();
 }
 

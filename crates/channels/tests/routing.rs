@@ -343,9 +343,11 @@ fn ch_r20_r21_a21_a_crash() {
         r#"["2","4","room:other","echo",{"x":1}]"#,
         &[r#"["2","4","room:other","phx_reply",{"response":{"x":1},"status":"ok"}]"#],
     );
-    // An event that is not a string is an unknown event.
-    client
-        .check(r#"["2","5","room:other",5,{}]"#, &[r#"["2","2","room:other","phx_error",{"reason":"channel_crash"}]"#]);
+    // An event that is not a string does not parse, so the channel goes on.
+    client.check(
+        r#"["2","5","room:other",5,{}]"#,
+        &[r#"["2","5","room:other","phx_reply",{"response":{"reason":"invalid payload"},"status":"error"}]"#],
+    );
     client.join("6", "room:bye");
 }
 

@@ -400,16 +400,16 @@ async fn ch_a27_unreadable_events_are_logged_with_the_field_but_without_its_valu
     ] {
         let (_, desk) = socket.join("desk", json!({})).await.expect("admitted");
         log.take();
-        desk.push(event, payload);
-        assert_push!(desk, "phx_error", {});
+        let sent = desk.push(event, payload);
+        assert_reply!(desk, sent, "error");
         let line = log.take().into_iter().find(|line| line.starts_with("WARN")).expect("a line");
         assert!(line.ends_with(&expected), "{line}");
         endpoint.run(sleep(Duration::from_secs(1))).await;
     }
     for _ in 0..3 {
         let (_, desk) = socket.join("desk", json!({})).await.expect("admitted");
-        desk.push("unknown", json!({}));
-        assert_push!(desk, "phx_error", {});
+        let sent = desk.push("unknown", json!({}));
+        assert_reply!(desk, sent, "error");
     }
     assert_eq!(log.take().iter().filter(|line| line.starts_with("WARN")).count(), 1, "one line a second");
     socket.join(long.as_str(), json!({})).await.expect_err("no channel");
@@ -735,7 +735,7 @@ async fn durations_are_recorded_by_route() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn wrong_payloads_that_end_no_channel_are_logged_once_a_second() {
+async fn wrong_payloads_whose_details_the_client_gets_are_logged_once_a_second() {
     let options = MountOptions::new().with_payload_errors(true);
     let endpoint = TestEndpoint::start(Endpoint::new(Config::new()).socket_with::<UserSocket>("/socket", options));
     let (_, desk) = connect(&endpoint).await.join("desk", json!({})).await.expect("admitted");

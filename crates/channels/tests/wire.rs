@@ -48,7 +48,7 @@ fn ch_c7_m2_m3_a_session_of_v1() {
                 r#"{"topic":"room:a","event":"shout","payload":{"m":1},"ref":"3"}"#,
                 &[r#"{"event":"shout","payload":{"m":1},"ref":null,"topic":"room:a"}"#],
             ),
-            // A push to the client whose payload is not an object, which V2 does not allow.
+            // A push to the client whose payload is not an object.
             (
                 r#"{"topic":"room:a","event":"push","payload":"text","ref":"3"}"#,
                 &[r#"{"event":"pushed","payload":"text","ref":null,"topic":"room:a"}"#],

@@ -155,17 +155,30 @@ fn a_refusal_of_the_filter_keeps_its_place_among_the_replies() {
 
 #[test]
 fn no_call_runs_after_a_push_that_ends_the_channel() {
-    for (event, payload, end) in
-        [("stop", json!({ "is_error": false }), "phx_close"), ("add", json!({ "n": "no number" }), "phx_error")]
+    distant(RoomOptions::new(), async |pair| {
+        let ann = pair.join().await;
+        push_slow(&ann, 2, 10);
+        ann.push("stop", json!({ "is_error": false }));
+        let late = ann.push("add", json!({ "n": 2 }));
+        assert_reply!(ann, late, "error", { "reason": "unmatched topic" }, within = SECOND);
+        assert_push!(ann, "phx_close");
+        assert_eq!(pair.items().await, json!([0, 1]));
+    });
+}
+
+#[test]
+fn a_push_that_does_not_parse_gets_an_error_and_later_calls_run_in_order() {
+    for (event, payload, reason) in
+        [("add", json!({ "n": "no number" }), "invalid payload"), ("new", json!({}), "unknown event")]
     {
         distant(RoomOptions::new(), async |pair| {
             let ann = pair.join().await;
             push_slow(&ann, 2, 10);
-            ann.push(event, payload);
+            let wrong = ann.push(event, payload);
             let late = ann.push("add", json!({ "n": 2 }));
-            assert_reply!(ann, late, "error", { "reason": "unmatched topic" }, within = SECOND);
-            assert_push!(ann, end);
-            assert_eq!(pair.items().await, json!([0, 1]));
+            assert_reply!(ann, wrong, "error", { "reason": reason }, within = SECOND);
+            assert_reply!(ann, late, "ok", within = SECOND);
+            assert_eq!(pair.items().await, json!([0, 1, 2]));
         });
     }
 }

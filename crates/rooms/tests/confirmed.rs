@@ -244,17 +244,25 @@ fn a_panic_confirms_none_of_the_changes_that_it_discards() {
 
 #[test]
 fn no_call_runs_after_a_push_that_ends_the_channel() {
-    for (event, payload, end) in
-        [("stop", json!({ "is_error": false }), "phx_close"), ("add", json!({ "n": "no number" }), "phx_error")]
-    {
-        with_member(50 * MS, async |scene| {
-            push_slow(&scene.ann, 3, 0);
-            scene.ann.push(event, payload.clone());
-            scene.ann.push("add", json!({ "n": 3 }));
-            assert_push!(scene.ann, end, within = SECOND);
-            assert_eq!(scene.saved_at_last().await, [0, 1, 2]);
-        });
-    }
+    with_member(50 * MS, async |scene| {
+        push_slow(&scene.ann, 3, 0);
+        scene.ann.push("stop", json!({ "is_error": false }));
+        scene.ann.push("add", json!({ "n": 3 }));
+        assert_push!(scene.ann, "phx_close", within = SECOND);
+        assert_eq!(scene.saved_at_last().await, [0, 1, 2]);
+    });
+}
+
+#[test]
+fn calls_run_and_are_saved_after_a_push_that_does_not_parse() {
+    with_member(50 * MS, async |scene| {
+        push_slow(&scene.ann, 3, 0);
+        let wrong = scene.ann.push("add", json!({ "n": "no number" }));
+        let late = scene.ann.push("add", json!({ "n": 3 }));
+        assert_reply!(scene.ann, wrong, "error", { "reason": "invalid payload" }, within = SECOND);
+        assert_reply!(scene.ann, late, "ok", within = SECOND);
+        assert_eq!(scene.saved_at_last().await, [0, 1, 2, 3]);
+    });
 }
 
 #[test]

@@ -126,8 +126,8 @@ async fn values_beyond_a_limit_are_rejected() {
         ("cursor", json!({ "at": [0, 1601] })),
     ] {
         let (_, carl) = join(&endpoint, "Carl").await;
-        carl.push(event, payload);
-        assert_push!(carl, "phx_error");
+        let push = carl.push(event, payload);
+        assert_reply!(carl, push, "error", { "reason": "invalid payload" });
     }
     refute_push!(bert, "card");
     refute_push!(bert, "cursor");

@@ -489,7 +489,7 @@ fn a_websocket_that_has_worked_is_used_again_after_an_outage() {
 fn a_second_join_of_a_topic_fails_in_each_state_of_the_first_and_sends_nothing() {
     let states: [fn(&mut TestClient); 3] = [
         |client| client.join(1, "room:1"),
-        |client| client.joined(1, "room:1"),
+        |client| _ = client.joined(1, "room:1"),
         |client| {
             client.joined(1, "room:1");
             client.receive(r#"["1","1","room:1","phx_error",{}]"#);

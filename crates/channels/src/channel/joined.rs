@@ -359,7 +359,8 @@ impl<C: Channel> JoinedChannel<C> {
         let channel = std::any::type_name::<C>();
         let topic = &self.cx.topic;
         let event = name.as_str().map(shorten);
-        if let Some(suppressed) = self.cx.client.telemetry().wrong_payloads.admit() {
+        if let Some(count) = self.cx.client.telemetry().wrong_payloads.admit() {
+            let suppressed = std::num::NonZero::new(count);
             let error = error.outline();
             let _client = self.cx.client.name_in_log();
             tracing::warn!(

@@ -70,19 +70,14 @@ pub(super) async fn publish_after_dropped_broadcasts() -> Option<Case> {
     let (app, mut wire) = (App::start(adapter(&server, "b")).await, Wire::new(&server));
     let mut client = app.client("room:1").await;
     let deep = format!(r#"{{"a":{}{}}}"#, "[".repeat(10_000), "]".repeat(10_000));
-    for json in [r#"{"a":1e999}"#, &format!(r#"{{"a":{}}}"#, "9".repeat(2_000)), &deep] {
+    for json in ["[1]", "null", r#""text""#, r#"{"a":1e999}"#, &format!(r#"{{"a":{}}}"#, "9".repeat(2_000)), &deep] {
         client.push("room:1", "e", json).await;
         assert!(client.frame().await["text"].as_str().unwrap().contains(json), "our own clients get it");
-    }
-    for json in ["[1]", "null", r#""text""#] {
-        let mut client = app.client("room:2").await;
-        client.push("room:2", "e", json).await;
-        assert_eq!(client.json().await[3], "phx_error");
     }
     let bytes = wingbeat_channels::Payload::Binary("x".into());
     app.handle.broadcast("room:3", &"e".repeat(256), bytes).unwrap();
     app.handle.broadcast("room:3", "last", serde_json::json!({})).unwrap();
     let case = next_case(&mut wire, "room:3", "last", "#{}");
-    assert_eq!(app.handle.stats().phoenix_dropped, 4);
+    assert_eq!(app.handle.stats().phoenix_dropped, 7);
     Some(case)
 }

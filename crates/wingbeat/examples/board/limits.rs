@@ -1,5 +1,5 @@
 //! The limits of the values that clients send. Each type checks its limit when it is parsed, so the room only sees valid values.
-//! Any other value ends the channel of its sender.
+//! A push with any other value gets an error reply.
 
 use serde::{Deserialize, Serialize};
 use wingbeat::rooms::Member;
