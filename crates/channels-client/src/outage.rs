@@ -28,7 +28,8 @@ impl Outage {
     pub(crate) fn handle_failure(&mut self, cause: &dyn fmt::Display, is_rejection: bool) {
         self.failures = self.failures.saturating_add(1);
         let cause = shown(cause);
-        // A rejected login is one cause, although the status, the close code and the token each report it in other words.
+        // A rejected login is one cause, although the status, the close code and the token each report it in other
+        // words.
         let identity = if is_rejection { "rejection" } else { &cause };
         if self.causes.admit(identity, now()) {
             tracing::warn!(

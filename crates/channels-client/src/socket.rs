@@ -50,8 +50,8 @@ use crate::system::{self, MaybeSend, MaybeSync, Sendable};
 /// - An `async` method such as [`disconnect`](Self::disconnect) takes effect when it is first polled.
 ///
 /// # Logging
-/// If you don't set callbacks for errors, the client logs a warning with the cause instead: when an outage begins or has
-/// a new cause for 5 s, when a join keeps failing, and when a channel crashes or the server closes it. Setting
+/// If you don't set callbacks for errors, the client logs a warning with the cause instead: when an outage begins or
+/// has a new cause for 5 s, when a join keeps failing, and when a channel crashes or the server closes it. Setting
 /// [`on_error`](Self::on_error) replaces the warning about failed connection attempts.
 #[derive(Clone)]
 pub struct Socket(Arc<SocketInner>);

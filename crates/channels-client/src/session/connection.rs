@@ -184,7 +184,8 @@ impl<A> ProtocolSession<A> {
         self.fail_sent(None);
         self.finish_renewal(self.token.round, &Err(PushError::Lost), now);
 
-        // This includes the close code 1000, as in phoenix.js since 1.8.16, because proxies and load balancers send it too.
+        // This includes the close code 1000, as in phoenix.js since 1.8.16, because proxies and load balancers send it
+        // too.
         if self.is_wanted {
             self.reconnect_after_end(code, retry_after, now);
         } else {

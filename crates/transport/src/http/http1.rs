@@ -59,8 +59,8 @@ impl HttpContext {
         io.writes_at_once = true;
         let config = &self.server.config;
         let mut builder = Builder::new();
-        // hyper treats a client that has closed its sending side as disconnected. This cancels the work for its request,
-        // and keeps a long poll from handing over messages that nobody will read.
+        // hyper treats a client that has closed its sending side as disconnected. This cancels the work for its
+        // request, and keeps a long poll from handing over messages that nobody will read.
         builder.keep_alive(source.reserve_cause.is_none());
         builder.timer(IdleTimer::default());
         builder.header_read_timeout(config.http_idle_timeout.min(self.max_idle_timeout(&permit)));

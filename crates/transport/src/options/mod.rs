@@ -261,8 +261,9 @@ impl SocketOptions {
         ///
         /// Default: no compression. If your messages contain secrets, read [`Compression::Never`] first.
         ///
-        /// All connections of the process share one budget for context takeover: a sixteenth of its memory, but at least
-        /// 16 MiB and at most 256 MiB. When the budget is used up, new connections compress without context takeover.
+        /// All connections of the process share one budget for context takeover: a sixteenth of its memory, but at
+        /// least 16 MiB and at most 256 MiB. When the budget is used up, new connections compress without context
+        /// takeover.
         fn with_deflate(deflate: DeflateConfig);
         /// Sets whether [`WebSocket::recv_any`](crate::WebSocket::recv_any) also returns Pings and Pongs. Default:
         /// `false`.

@@ -126,8 +126,8 @@ impl Running {
     /// Stops accepting connections, closes all open ones immediately, and stops the server.
     ///
     /// Clients receive `code` and `reason`. The server waits up to `within` for connections and their callbacks to
-    /// finish, and then drops the rest. As in a [drain](Self::drain), sending the last broadcasts to a broker can take 1
-    /// s longer.
+    /// finish, and then drops the rest. As in a [drain](Self::drain), sending the last broadcasts to a broker can take
+    /// 1 s longer.
     ///
     /// If you drop the future after polling it, the server still shuts down.
     pub async fn shutdown(mut self, code: CloseCode, reason: &str, within: Duration) {

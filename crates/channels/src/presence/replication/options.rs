@@ -8,8 +8,8 @@ use crate::times::{PRESENCE_GONE_AFTER, PRESENCE_PERIOD, PRESENCE_SILENT_PERIODS
 /// How often a node requests the changes that it has missed, as a number of broadcast periods.
 pub(super) const CLOCK_SAMPLE_PERIODS: u32 = 2;
 
-/// How many of its own most recent leaves a node remembers. Another node that has missed no more than these receives only
-/// the changes, and otherwise all presences. Phoenix keeps three generations of 100, 1,000 and 10,000 changes.
+/// How many of its own most recent leaves a node remembers. Another node that has missed no more than these receives
+/// only the changes, and otherwise all presences. Phoenix keeps three generations of 100, 1,000 and 10,000 changes.
 const MAX_DELTA_SIZE: usize = 10_000;
 
 /// Options for sharing presence between nodes, and for detecting a node that has crashed.

@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::message::{MessagePart, WireMeta};
-use super::options::CLOCK_SAMPLE_PERIODS;
-use super::options::ReplicationOptions;
+use super::options::{CLOCK_SAMPLE_PERIODS, ReplicationOptions};
 use crate::presence::clock::Replica;
 use crate::presence::delta::{Section, ShardDiff};
 use crate::presence::state::PresenceSet;
