@@ -7,8 +7,7 @@ use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, Joined, LongPollOptions, MountOptions, Outcome, Params, Payload,
     RawEvent, Refusal, Routes, Running, Socket, Topic, not_found,
 };
-use wingbeat_transport::hooks::set_read_buffer_bytes;
-use wingbeat_transport::hooks::{HttpAnswer, HttpMount, RequestBody, ResponseBody};
+use wingbeat_transport::hooks::{HttpAnswer, HttpMount, RequestBody, ResponseBody, set_read_buffer_bytes};
 use wingbeat_transport::listen::{Listener, TlsConfig};
 use wingbeat_transport::mount::Request;
 use wingbeat_transport::{self as transport, Handler, Message, SocketOptions};
