@@ -9,8 +9,9 @@ use crate::sources::{METADATA, built_crates, read, rust_files};
 /// Cargo combines the features of all default members, even if it builds only one of them.
 #[test]
 fn cargo_run_builds_only_what_the_chat_needs() {
-    let needed = built_crates(&["--package", "wingbeat-chat"]);
-    let built = built_crates(&[]);
+    // The feature `default` only turns on others, which are listed as well.
+    let needed = built_crates(&["--package", "wingbeat-chat"]).replace("default,", "");
+    let built = built_crates(&[]).replace("default,", "");
     let is_needless = |line: &&str| !line.is_empty() && needed.lines().all(|needed| needed != *line);
     let needless: BTreeSet<_> = built.lines().filter(is_needless).collect();
     assert!(needless.is_empty(), "`default-members` adds these crates or their features: {needless:#?}");

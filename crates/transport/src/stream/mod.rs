@@ -22,7 +22,9 @@ use std::task::Waker;
 use std::time::Duration;
 
 pub(crate) use self::asynchronous::AsyncStream;
-pub(crate) use self::http2::{ForeignInput, Http2Input, HyperRead};
+#[cfg(feature = "http2")]
+pub(crate) use self::http2::HyperRead;
+pub(crate) use self::http2::{ForeignInput, Http2Input};
 use self::memory::{MemoryStream, Transfer};
 pub(crate) use self::polled::{PolledIo, PolledStream};
 #[cfg(feature = "tls")]
