@@ -266,7 +266,7 @@ impl<C: Channel> Context<C> {
             tokio::select! {
                 biased;
                 presences = &mut list => break presences,
-                broadcast = broadcasts.recv() => {
+                Some(broadcast) = broadcasts.recv() => {
                     let broadcast = broadcast?;
                     if is_diff(&broadcast) {
                         diffs.push(broadcast);
