@@ -110,6 +110,18 @@ function hearing(run) {
     assert.deepEqual(await pushed, { x: [1] });
   });
 
+  test("hears broadcasts of any JSON value, and goes on", limit, async () => {
+    const channel = run.connect().channel("log:any JSON");
+    await answer(channel.join());
+    const values = [[1, 2], [], "text", "", 5, 0, false, null, { last: true }];
+    const heard = [];
+    const done = new Promise((resolve) => channel.on("shout", (value) => heard.push(value) === values.length && resolve()));
+    // Clients replace some of these values in a push, so an object carries each one to the server.
+    for (const value of values) channel.push("shout_value", { value });
+    await done;
+    assert.deepEqual(heard, values);
+  });
+
   test("broadcasts reach everyone, or everyone else, in order", limit, async () => {
     const [ann, bob] = [await join(run.connect(), "room:both"), await join(run.connect(), "room:both")];
     const heard = { ann: [], bob: [] };

@@ -24,6 +24,10 @@ impl<S: AppSocket> Channel for Log<S> {
             cx.broadcast("shout", payload);
             return Outcome::NoReply;
         }
+        if event == "shout_value" {
+            cx.broadcast("shout", &payload.parse::<serde_json::Value>().unwrap_or_default()["value"]);
+            return Outcome::NoReply;
+        }
         match cx.broadcast_confirmed("said", payload).await {
             Ok(()) => Outcome::ok(json!({})),
             Err(error) => Outcome::error(json!({ "reason": error.to_string() })),

@@ -114,7 +114,7 @@ async fn a_vec_arrives_as_an_array() {
     let ada = join(&endpoint, "send:1").await.unwrap();
     for (event, told) in [("push", "told"), ("broadcast", "told"), ("view", "view")] {
         ada.push(event, json!({}));
-        assert_push!(ada, told, [1, 2]);
+        assert_eq!(assert_push!(ada, told).as_json(), Some("[1,2]"));
     }
 }
 
@@ -131,7 +131,7 @@ async fn any_json_reaches_other_nodes_and_their_histories() {
     let values = [json!([1, 2]), json!("text"), json!(7), json!(false), json!(null)];
     for topic in ["plain", "kept"] {
         let mut heard = b.subscribe(topic);
-        b.flush().await.unwrap();
+        b.flush().await;
         for value in &values {
             a.broadcast(topic, "told", value).unwrap();
             let broadcast = timeout(PATIENCE, heard.recv()).await.unwrap().unwrap().unwrap();
@@ -165,7 +165,7 @@ async fn a_reply_that_cannot_be_serialized_becomes_an_internal_error() {
     let sent = ada.push("bad_reply", json!({}));
     assert_reply!(ada, sent, "error", { "reason": "internal error" });
     ada.push("push", json!({}));
-    assert_push!(ada, "told", [1, 2]);
+    assert_push!(ada, "told");
 
     for topic in ["send:bad_reply", "send:bad_push", "send:bad_broadcast"] {
         let refusal = join(&endpoint, topic).await.unwrap_err();

@@ -191,7 +191,7 @@ async fn a_drain_or_shutdown_ends_a_subscription_after_its_lag_and_its_queue() {
         if is_drain {
             running.drain(Drain::default()).await;
         } else {
-            running.shutdown(wingbeat_websocket::CloseCode::GOING_AWAY, PATIENCE).await;
+            running.shutdown(wingbeat_websocket::CloseCode::GOING_AWAY, "", PATIENCE).await;
         }
         assert_eq!(until_end(&mut idle).await, []);
         let expected = Vec::from_iter([Err(Lagged(2))].into_iter().chain((2..1026).map(Ok)));

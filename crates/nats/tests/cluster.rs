@@ -57,7 +57,7 @@ async fn messages_are_no_larger_than_the_server_accepts() {
     }
     for n in 0..100 {
         let received = timeout(Duration::from_secs(30), subscription.recv()).await;
-        let broadcast = received.expect("a broadcast in time").expect("no lag");
+        let broadcast = received.expect("a broadcast in time").expect("not ended").expect("no lag");
         let payload: serde_json::Value = broadcast.payload().parse().expect("JSON");
         assert_eq!(payload["n"], n);
     }

@@ -69,7 +69,7 @@ impl Node {
     }
 
     async fn next_diff(&mut self) -> Value {
-        timeout(PATIENCE, self.diffs.recv()).await.expect("a diff in time").expect("the endpoint runs").expect("no lag")
+        timeout(PATIENCE, self.diffs.recv()).await.expect("a diff in time").expect("the endpoint runs")
     }
 }
 
