@@ -36,6 +36,6 @@ test("the example sends each question once", { ...sendingLimit, skip: skipWithou
         return page.getByRole("button", { name: "Regenerate" }).isVisible();
       }),
     // These cases need a queue of unsent messages. Here, the user retries, which interface.test.js covers.
-    except: ["typing", "reply", "cut", "reload", "kill"],
+    except: ["typing", "reply", "window", "cut", "reload", "kill"],
   });
 });

@@ -12,6 +12,9 @@ import { FaultyProxy } from "./proxy.js";
 const NO_AUTHENTICATION = Buffer.from([5, 0]);
 const CONNECTED = Buffer.from([5, 0, 0, 1, 0, 0, 0, 0, 0, 0]);
 
+/** The `authToken` of a WebSocket's handshake, or of long polling. */
+const TOKEN = /(?<=base64url\.bearer\.phx\.|^x-phoenix-authtoken: )[\w.-]+/im;
+
 /** Chromium uses it as a SOCKS proxy, so pages keep their origin and the addresses in their code. */
 export class Network {
   /** The `proxy` option of a browser context. */
@@ -25,6 +28,8 @@ export class Network {
   #fault;
   /** @type {((sent: string, connection: Connection) => void) | undefined} */
   #onSend;
+  /** @type {((chunk: Buffer) => void) | undefined} */
+  #spoilToken;
 
   /** @param {import("node:test").TestContext} t */
   constructor(t) {
@@ -75,6 +80,26 @@ export class Network {
     };
   }
 
+  /**
+   * Makes the server reject the `authToken` of the next connection for good, as if it had expired.
+   * @returns {() => boolean} whether the page has sent another token since
+   */
+  expireToken() {
+    /** @type {string | undefined} */
+    let expired;
+    let isRenewed = false;
+    this.#spoilToken = (chunk) => {
+      const found = TOKEN.exec(chunk.toString("latin1"));
+      if (!found) return;
+      const [token] = found;
+      expired ??= token;
+      // Replace one whole group of base64 in the signature, so that the token stays well-formed.
+      if (token === expired) chunk.write("QUFB", found.index + 4 * Math.floor(token.length / 4) - 12, "latin1");
+      else isRenewed = true;
+    };
+    return () => isRenewed;
+  }
+
   /** Ends the fault, and closes the connections that may have lost data. */
   restore() {
     this.#fault = undefined;
@@ -112,6 +137,7 @@ export class Network {
     return started.on("up", (chunk, connection) => {
       const sent = chunk.toString("latin1");
       if (/^upgrade: websocket\r$/im.test(sent)) this.#webSockets.add(connection);
+      this.#spoilToken?.(chunk);
       this.#onSend?.(sent, connection);
     });
   }

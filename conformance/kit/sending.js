@@ -25,6 +25,7 @@ import { eventually, PATIENCE } from "./wait.js";
  * @property {(page: Page) => Promise<unknown>} [untilReady] waits until the page is connected, and any answer has ended
  * @property {(page: Page) => Promise<unknown>} [afterReload] logs in again, if a reload ends the login
  * @property {(page: Page, text: string) => Promise<unknown>} [send] replaces filling the field and clicking the button
+ * @property {boolean} [renewsToken] the page connects with an `authToken`, and gets a new one if the server rejects it
  * @property {boolean} [takesOneAtATime] the page accepts no message while another one is unsent or being answered
  * @property {boolean} [isVolatile] a killed server forgets its messages, so an observer who rejoins late misses some
  * @property {(keyof typeof CASES)[]} [except] the cases that do not apply to this page
@@ -162,6 +163,34 @@ async function loseReply(sender) {
   await sender.finish();
 }
 
+/** The server must recognize the retry, although it comes with another token. @param {Sender} sender */
+async function renewToken(sender) {
+  await sendWithoutReply(sender);
+  const isRenewed = sender.network.expireToken();
+  sender.network.restore();
+  await eventually("the page connects with a new token", isRenewed);
+  await sender.finish();
+}
+
+/** A duplicated tab has a copy of the unsent message, so both windows retry it. @param {Sender} sender */
+async function duplicateWindow(sender) {
+  const { adapter, page: first } = sender;
+  await sendWithoutReply(sender);
+  // As with Duplicate Tab, the new window gets a copy of `sessionStorage`.
+  const [second] = await Promise.all([first.waitForEvent("popup"), first.evaluate(() => void window.open())]);
+  try {
+    sender.network.restore();
+    await second.goto(first.url());
+    await adapter.afterReload?.(second);
+    sender.page = second;
+    await sender.finish();
+  } finally {
+    sender.page = first;
+    await second.close();
+  }
+  await sender.finish();
+}
+
 /** The second click comes at once, and then as late as a person's. @param {Sender} sender */
 async function clickTwice(sender) {
   for (const delay of [0, 80]) {
@@ -196,10 +225,14 @@ async function reloadWhileUnsent(sender) {
   await sender.finish();
 }
 
-/** The server dies after it has taken one message, and before the sender knows. @param {Sender} sender */
+/**
+ * The server dies after it has taken one message, and before the sender knows. The token expires before it is back.
+ * @param {Sender} sender
+ */
 async function killServer(sender) {
   await sendWithoutReply(sender);
   await sender.adapter.kill();
+  if (sender.adapter.renewsToken) sender.network.expireToken();
   try {
     sender.network.restore();
     await sender.sendMore(2);
@@ -252,9 +285,11 @@ const CASES = {
   click: { title: "a double click sends one message", run: clickTwice },
   typing: { title: "a late reply leaves the next draft alone", run: typeDuringSend },
   reply: { title: "a message whose reply is lost appears once", run: loseReply },
+  renewal: { title: "a message whose reply is lost appears once after a token renewal", run: renewToken },
+  window: { title: "a message whose reply is lost appears once with a second window", run: duplicateWindow },
   cut: { title: "messages from a cut of 15 s arrive in order", run: outlastCut },
   reload: { title: "unsent messages survive a reload", run: reloadWhileUnsent },
-  kill: { title: "a killed server loses and repeats no message", run: killServer },
+  kill: { title: "a restart between a lost reply and its retry loses and repeats no message", run: killServer },
   script: { title: "a page whose script fails to load says so, and submits nothing", run: failScript },
 };
 
@@ -280,6 +315,7 @@ export async function checkSending(t, browser, adapter) {
   const selected = process.env.SENDING_CASES?.split(",") ?? Object.keys(CASES);
   for (const [name, { title, run }] of Object.entries(CASES)) {
     if (!selected.includes(name) || adapter.except?.some((other) => other === name)) continue;
+    if (name === "renewal" && !adapter.renewsToken) continue;
     await t.test(title, async (t) => {
       t.after(() => network.restore());
       await run(new Sender(name, { adapter, network, page, observer }));
