@@ -59,14 +59,26 @@ export class Character {
     return character;
   }
 
-  /** Opens another tab for the same character. Like a duplicated tab, it has the token. */
-  async another() {
-    const token = await this.token();
+  /**
+   * Opens another tab for the same character. Like a duplicated tab, it has a copy of the tab's storage.
+   * @param {string} [url] another address of the server, such as that of a proxy
+   */
+  async another(url = new URL(this.page.url()).origin) {
+    const stored = await this.page.evaluate(() => Object.entries(sessionStorage));
     const tab = new Character(await this.page.context().newPage());
-    await tab.page.goto(`${new URL(this.page.url()).origin}/#token=${token}`);
+    await tab.page.goto(`${url}/page/wing.svg`);
+    await tab.store(stored);
+    await tab.page.goto(url);
     await tab.connected();
     await tab.joined();
     return tab;
+  }
+
+  /** Writes keys and values to the tab's storage. @param {[string, string][]} entries */
+  store(entries) {
+    return this.page.evaluate((entries) => {
+      for (const [key, value] of entries) sessionStorage.setItem(key, value);
+    }, entries);
   }
 
   /** @type {string[]} errors of the page, and violations of its security policy */
@@ -191,6 +203,23 @@ export class Character {
   async say(message) {
     await this.message.fill(message);
     await this.page.getByRole("button", { name: "Send" }).click();
+  }
+
+  /** Sends a message that the server rejects, because it loses its text on the way. @param {string} message */
+  async sayRejected(message) {
+    await this.page.evaluate((message) => {
+      const { send } = WebSocket.prototype;
+      WebSocket.prototype.send = function (data) {
+        send.call(this, `${data}`.replace(message, ""));
+      };
+    }, message);
+    await this.say(message);
+    await this.unsent.getByRole("listitem").filter({ hasText: message }).getByText(/^Not sent/).waitFor();
+  }
+
+  /** Waits until the page shows the login because the session has ended without a logout. */
+  async sessionEnded() {
+    await this.page.getByRole("alert").getByText(/^Your session has ended\./).waitFor();
   }
 
   /** Waits until a message is shown. @param {string} message */

@@ -17,6 +17,7 @@ test("the chat sends each message once", sendingLimit, async (t) => {
       await new Character(page).enter(role);
     },
     untilReady: (page) => page.getByRole("status").getByText("Connected", { exact: true }).waitFor(),
+    renewsToken: true,
     kill: () => server.stop("SIGKILL"),
     restart: () => server.start(),
     field: (page) => page.getByRole("textbox", { name: "Message", exact: true }),

@@ -102,22 +102,14 @@ test("a topic that cannot be is refused in words", async (t) => {
 });
 
 test("a forged token is refused, and the page says so", async (t) => {
-  const { server, ada } = await twoCharacters(t);
+  const { ada } = await twoCharacters(t);
   const token = await ada.page.evaluate(() => sessionStorage.getItem("wingbeat.token"));
-  const forged = `${token?.slice(0, -4)}AAAA`;
-  for (const found of ["in the address", "left by an earlier visit"]) {
-    const mallory = await Character.arrive(browser, server.url);
-    await mallory.name.waitFor();
-    if (found === "in the address") await mallory.page.goto(`${server.url}/#token=${forged}`);
-    else await mallory.page.evaluate((token) => sessionStorage.setItem("wingbeat.token", token), forged);
-    await mallory.page.reload();
-    await mallory.page.getByRole("alert").getByText(/Login failed: .*token/).waitFor();
-    assert.equal(await mallory.message.isVisible(), false);
-    assert.equal(await mallory.page.evaluate(() => sessionStorage.getItem("wingbeat.token")), null);
-    await mallory.screenshot("forged-wide");
-    // Mallory can still enter with a name.
-    await mallory.enter("Mallory");
-  }
+  await ada.store([["wingbeat.token", `${token?.slice(0, -4)}AAAA`]]);
+  await ada.page.reload();
+  await ada.sessionEnded();
+  assert.equal(await ada.message.isVisible(), false);
+  assert.equal(await ada.token(), null);
+  await ada.enter("Mallory");
 });
 
 test("the server itself refuses a forged token, and a guest only a topic", async (t) => {
@@ -201,11 +193,9 @@ test("what is said while the server is away is sent when it is back", async (t) 
   await ada.page.getByText("will be sent when the connection is back").waitFor({ state: "detached" });
 });
 
-const NEW_SECRET = "another secret, with which no token was ever signed";
-
-for (const [how, signal, secret] of /** @type {[string, NodeJS.Signals, string | undefined][]} */ ([
-  ["a server that is killed and comes back", "SIGKILL", undefined],
-  ["a server that is stopped and comes back with a new secret", "SIGTERM", NEW_SECRET],
+for (const [how, signal] of /** @type {[string, NodeJS.Signals][]} */ ([
+  ["a server that is killed and comes back", "SIGKILL"],
+  ["a server that is stopped and comes back", "SIGTERM"],
 ])) {
   test(`${how} brings both back by themselves`, async (t) => {
     const { server, ada, bert } = await twoCharacters(t);
@@ -214,7 +204,7 @@ for (const [how, signal, secret] of /** @type {[string, NodeJS.Signals, string |
     assert.equal(status, signal === "SIGKILL" ? null : 0);
     await Promise.all([ada.lost(), bert.lost()]);
     await ada.screenshot(`lost-wide-${signal}`);
-    await server.start(secret);
+    await server.start();
     await Promise.all([ada.connected(), bert.connected()]);
     await saidToAll(ada, "After.", bert);
     await saidToAll(bert, "Indeed.", ada);
@@ -269,6 +259,10 @@ test("who floods a topic is refused, and the topic is not", async (t) => {
 test("names and messages have limits, and say so", async (t) => {
   const { ada } = await twoCharacters(t);
   const long = "x".repeat(1001);
+  for (const [length, hint] of [[998, "2 characters left"], [999, "1 character left"], [1001, "1 character too many"]]) {
+    await ada.message.fill("x".repeat(Number(length)));
+    await ada.page.getByText(`${hint}`, { exact: true }).waitFor();
+  }
   await ada.say(long);
   await ada.page.getByRole("alert").getByText(/Not sent: .*1000/).waitFor();
   assert.equal(await ada.message.inputValue(), long, "what was typed is not lost");
@@ -278,11 +272,8 @@ test("names and messages have limits, and say so", async (t) => {
   await ada.name.fill("n".repeat(25));
   await ada.page.getByRole("button", { name: "Enter" }).click();
   await ada.page.getByRole("alert").getByText(/24/).waitFor();
-  await ada.name.fill("  ");
-  await ada.page.getByRole("button", { name: "Enter" }).click();
-  await ada.page.getByRole("alert").getByText(/enter your name/).waitFor();
   await ada.logIn("\u200d");
-  await ada.page.getByRole("alert").getByText(/invisible/).waitFor();
+  await ada.page.getByRole("alert").getByText(/enter your name/).waitFor();
   await ada.enter("Ada again");
   await ada.say("Short.");
   await ada.reads("Short.");

@@ -15,7 +15,7 @@ function failOnce({ page }, path) {
   return page.route(`**${path}`, (route) => route.fulfill(answer), { times: 1 });
 }
 
-test("the chat shows a sentence for a proxy's 502, and keeps a login that it could not check", async (t) => {
+test("the chat shows a sentence for a proxy's 502, and the user can try again", async (t) => {
   const ada = await Character.arrive(browser, (await Server.start(t)).url);
   const sentence = ada.page.getByText("The server cannot be reached. Please try again.", { exact: true });
   await failOnce(ada, "/login");
@@ -23,12 +23,6 @@ test("the chat shows a sentence for a proxy's 502, and keeps a login that it cou
   await ada.name.press("Enter");
   await sentence.waitFor();
   await ada.enter("Ada");
-
-  await failOnce(ada, "/session");
-  await ada.page.reload();
-  await sentence.waitFor();
-  await ada.page.reload();
-  await ada.connected();
   assert.deepEqual(ada.faults, []);
 });
 

@@ -21,7 +21,11 @@ for (const transport of ["WebSocket", "long polling"]) {
     const ada = await Character.arrive(browser, `http://${proxy.address}`, { fallsBack: true });
     await ada.enter("Ada");
     const token = await ada.token();
-    const duplicate = await ada.another();
+    const stored = await ada.page.evaluate(() => Object.entries(sessionStorage));
+    // Under another address, the window can learn of the logout only from the server.
+    const other = await FaultyProxy.start(server.url, t);
+    if (transport === "long polling") other.blockWebSockets("cut");
+    const duplicate = await ada.another(`http://${other.address}`);
     const namesake = await Character.arrive(browser, server.url);
     await namesake.enter("Ada");
     await namesake.seesNumber(2);
@@ -35,7 +39,7 @@ for (const transport of ["WebSocket", "long polling"]) {
     await namesake.reads("Still here.");
 
     // A window that was closed during the logout still has the token.
-    await duplicate.page.evaluate((token) => sessionStorage.setItem("wingbeat.token", `${token}`), token);
+    await duplicate.store(stored);
     await duplicate.page.reload();
     await saysLoggedOut(duplicate);
     assert.equal((await fetch(`${server.url}/socket/websocket?vsn=2.0.0&token=${token}`)).status, 403);
@@ -48,8 +52,7 @@ test("a window that was offline during the logout sends nothing, and says so", a
   const proxy = await FaultyProxy.start(server.url, t);
   const ada = await Character.arrive(browser, server.url);
   await ada.enter("Ada");
-  const offline = await Character.arrive(browser, `http://${proxy.address}/#token=${await ada.token()}`);
-  await offline.joined();
+  const offline = await ada.another(`http://${proxy.address}`);
   proxy.refuse();
   await offline.lost();
   await offline.say("Too late.");
@@ -86,8 +89,7 @@ test("a logout whose response is lost still shows the login", async (t) => {
 test("the page asks before a logout or a leave discards unsent messages", async (t) => {
   const ada = await Character.arrive(browser, (await Server.start(t)).url);
   await ada.enter("Ada");
-  await ada.say("\u202ewrong");
-  await ada.unsent.getByText(/^Not sent/).waitFor();
+  await ada.sayRejected("Wrong.");
   /** @type {string[]} */
   const questions = [];
   ada.page.on("dialog", (dialog) => (questions.push(dialog.message()) < 3 ? dialog.dismiss() : dialog.accept()));

@@ -8,7 +8,9 @@ import { holdAddress } from "../kit/port.js";
 import { Program } from "../kit/program.js";
 
 export const CHAT = process.env.WINGBEAT_CHAT ?? fileURLToPath(new URL("../../target/debug/wingbeat-chat", import.meta.url));
-const SECRET = "a secret of the tests, long enough to be taken, and known to nobody else in this world";
+export const SECRET = "a secret of the tests, long enough to be taken, and known to nobody else in this world";
+/** A restart with this secret ends all sessions, as one does without `WINGBEAT_SECRET`. */
+export const NEW_SECRET = "another secret, with which no token was ever signed";
 
 /** The server refuses settings that it does not know, such as the variables that name programs for the tests. */
 const ENVIRONMENT = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("WINGBEAT_")));

@@ -27,16 +27,28 @@ test("the checks of users' text find each fault", async () => {
   await assert.rejects(checkField(page.getByRole("textbox")), /does not end at the left/);
 });
 
+test("invisible characters are removed from pasted names, topics and messages", async (t) => {
+  const ada = await Character.arrive(browser, (await Server.start(t)).url);
+  await ada.enter("A\u00adda");
+  await ada.page.getByLabel("Another topic").fill("kit\u00adchen\u200b");
+  await ada.page.keyboard.press("Enter");
+  await ada.say("\ufeffhy\u00adphen\u200bation\u2028👩\u200d🚀");
+  await ada.log.locator(".said").waitFor();
+  assert.deepEqual((await ada.lines()).map(({ who, text }) => [who, text]), [["Ada", "hyphenation\n👩\u200d🚀"]]);
+  assert.deepEqual(await ada.topics(), ["global", "kitchen"]);
+});
+
 test("messages and names have their own direction, and stay in their place", async (t) => {
   const server = await Server.start(t);
   const ada = await Character.arrive(browser, server.url, { viewport: NARROW });
   await checkField(ada.name);
   await ada.enter("Ada");
   await checkField(ada.message);
-  // The server refuses overrides.
+  // The server removes overrides.
   await checkUserText(ada.page, (text) => ada.say(text).then(() => ada.reads(text)), { maxLength: 200, except: ["override"] });
   await ada.say("\u202eabc");
-  await ada.page.getByRole("alert").getByText("Not sent: the message contains invisible characters.").waitFor();
+  await ada.reads("abc");
+  assert.equal((await ada.texts()).at(-1), "abc");
 
   const [bert, other] = [await Character.arrive(browser, server.url), await Character.arrive(browser, server.url)];
   await bert.enter("Bert");

@@ -5,6 +5,7 @@ import { test } from "node:test";
 
 import { chromiumForFile } from "../kit/chromium.js";
 import { Program } from "../kit/program.js";
+import { eventually } from "../kit/wait.js";
 import { Character, NARROW, violations, WIDE } from "./character.js";
 import { CHAT, Server } from "./server.js";
 
@@ -65,33 +66,64 @@ test("a reload shows all messages that the server keeps, and says if there were 
   }
 });
 
-test("a login from the address survives a reload", async (t) => {
-  const { url, ada } = await start(t);
-  const other = await Character.arrive(browser, `${url}/#token=${await ada.token()}`);
-  await other.connected();
-  await other.page.reload();
-  await other.page.getByText("You are Ada", { exact: true }).waitFor();
+test("opening a topic with 500 messages lays the page out once per frame, and shows the last message", async (t) => {
+  const { url, broadcast } = await start(t);
+  for (let index = 0; index < 500; index++) await broadcast(numbered(index));
+  // This page has the browser's own animation frames.
+  const bert = new Character(await browser.newPage());
+  await bert.page.goto(`${url}/#room=attic`);
+  await bert.enter("Bert");
+  const devtools = await bert.page.context().newCDPSession(bert.page);
+  await devtools.send("Performance.enable");
+  const frames = await bert.page.evaluate(async () => {
+    location.hash = "room=global";
+    let frames = 0;
+    for (; document.querySelectorAll(".said").length < 500; frames++) await new Promise(requestAnimationFrame);
+    return frames;
+  });
+  const { metrics } = await devtools.send("Performance.getMetrics");
+  const layouts = Number(metrics.find(({ name }) => name === "LayoutCount")?.value);
+  assert.ok(layouts > 0 && layouts <= 2 * frames + 20, `${layouts} layouts in ${frames} frames`);
+  await eventually("the list is at its end", () => bert.log.evaluate((log) => log.scrollHeight - log.scrollTop - log.clientHeight < 2));
 });
 
-for (const hasReloaded of [false, true]) {
-  test(`unsent messages and drafts outlast their token, ${hasReloaded ? "with" : "without"} a reload`, async (t) => {
-    const server = await Server.start(t);
-    const ada = await Character.arrive(browser, server.url);
-    await ada.enter("Ada");
-    await server.stop("SIGKILL");
-    await ada.lost();
-    for (const text of ["one", "two"]) await ada.say(text);
-    await ada.message.fill("three");
-    await ada.join("attic");
-    if (hasReloaded) await ada.page.goto("about:blank");
-    await server.start("another secret, with which no token was ever signed");
-    if (hasReloaded) await ada.page.goto(server.url).then(() => ada.enter("Ada"));
-    await ada.page.getByRole("button", { name: "global", exact: true }).click();
-    await ada.reads("two");
-    assert.deepEqual(await ada.texts(), ["one", "two"]);
-    assert.equal(await ada.message.inputValue(), "three");
-  });
-}
+test("on a phone, choosing the shown topic closes the list of topics", async (t) => {
+  const { ada } = await start(t, NARROW);
+  const menu = ada.page.getByRole("button", { name: /^Topics/ });
+  await menu.click();
+  await ada.page.getByRole("button", { name: "global", exact: true }).click();
+  assert.equal(await menu.getAttribute("aria-expanded"), "false");
+  await menu.click();
+  await ada.join("global");
+  assert.equal(await menu.getAttribute("aria-expanded"), "false");
+  await ada.page.keyboard.type("In reach");
+  assert.equal(await ada.message.inputValue(), "In reach");
+});
+
+test("the page rejects the name of a topic that can never work, even without a connection", async (t) => {
+  const server = await Server.start(t);
+  const ada = await Character.arrive(browser, `${server.url}/#room=a/b`);
+  const rejects = (/** @type {string} */ name) => ada.page.getByRole("alert").getByText(`You cannot enter ${name}: `).waitFor();
+  await ada.enter("Ada");
+  await rejects("a/b");
+  await server.stop("SIGKILL");
+  await ada.lost();
+  for (const name of ["c++", "a_b", "\u3164", "é".repeat(33)]) {
+    await ada.page.evaluate((room) => (location.hash = `${new URLSearchParams({ room })}`), name);
+    await rejects(name);
+  }
+  await ada.page.getByLabel("Another topic").fill("c++");
+  await ada.page.keyboard.press("Enter");
+  await rejects("c++");
+  const valid = ["küche-2", "می\u200cروم", "🦋".repeat(16)];
+  for (const name of valid) {
+    await ada.join(name);
+    await ada.say("Hello");
+  }
+  assert.deepEqual(await ada.topics(), ["global", ...valid]);
+  await server.start();
+  await eventually("the server accepts each name", async () => (await ada.page.locator(".said").count()) === valid.length);
+});
 
 for (const [size, viewport] of Object.entries({ wide: WIDE, narrow: NARROW })) {
   test(`a long run of one user's messages scrolls only the list, and a rejected one keeps its text: ${size}`, async (t) => {
@@ -100,17 +132,18 @@ for (const [size, viewport] of Object.entries({ wide: WIDE, narrow: NARROW })) {
     await ada.reads("line 59");
     assert.equal(await ada.page.evaluate(() => document.documentElement.scrollHeight), viewport.height);
 
-    for (const text of ["Soup\u200b?", "Tea\u200b?", "Bread?"]) await ada.say(text);
+    for (const text of ["Soup?", "Tea?"]) await ada.sayRejected(text);
+    await ada.say("Bread?");
     await ada.reads("Bread?");
     await ada.page.reload();
     await ada.reads("Bread?");
-    assert.equal(await ada.unsent.getByText("Not sent: the message contains invisible characters.").count(), 2);
+    assert.equal(await ada.unsent.getByText("Not sent: the message is empty.").count(), 2);
     await ada.message.fill("A draft");
     await ada.screenshot(`rejected-${size}`);
     assert.deepEqual(await violations(ada), []);
     await ada.unsent.getByRole("button", { name: "Discard" }).last().dblclick();
     await ada.unsent.getByRole("button", { name: "Edit" }).click();
-    assert.equal(await ada.message.inputValue(), "A draft\nSoup\u200b?");
+    assert.equal(await ada.message.inputValue(), "A draft\nSoup?");
     assert.equal(await ada.unsent.isVisible(), false);
   });
 }

@@ -44,7 +44,7 @@ pub(crate) enum CharacterPush {
 /// history may still contain messages of an earlier version.
 #[derive(Serialize)]
 struct ChatMessage<'a> {
-    message: &'a str,
+    message: String,
     from: &'a Character,
     /// Milliseconds since 1970.
     at: u64,
@@ -93,7 +93,7 @@ impl Channel for ChatChannel {
 
 impl ChatChannel {
     fn broadcast(&self, message: &str, id: Option<&str>, cx: &Context<Self>) -> Outcome {
-        let message = match check_message(message) {
+        let message = match clean_message(message) {
             Ok(message) => ChatMessage { message, from: &self.character, at: now_millis(), id },
             Err(reason) => return Outcome::reason(reason),
         };
@@ -113,6 +113,7 @@ impl ChatChannel {
     }
 }
 
+/// `src/page/topic.js` has the same rule, so that the page can reject a name without a connection.
 fn check_topic(name: &str) -> Result<(), String> {
     // Many scripts need combining marks, which are not alphanumeric, so accept any printable character outside ASCII.
     let is_allowed = |letter: char| {
@@ -128,8 +129,18 @@ fn check_topic(name: &str) -> Result<(), String> {
     Err(format!("a room's name is made of 1 to {MAX_TOPIC_CHARS} letters, digits and hyphens"))
 }
 
-/// Checks a message, and returns it without whitespace at both ends.
-fn check_message(message: &str) -> Result<&str, String> {
+/// Returns a message without invisible characters, which pasted text often has, and without whitespace at both ends.
+fn clean_message(message: &str) -> Result<String, String> {
+    let clean = |letter: char| match letter {
+        // Keep the invisible characters U+200E and U+200F: right-to-left text often has them, and they affect only the
+        // direction of the characters beside them.
+        '\t' | '\u{200e}' | '\u{200f}' => Some(letter),
+        _ if !is_unprintable(letter) => Some(letter),
+        // Each kind of line break separates words.
+        _ if letter.is_whitespace() => Some('\n'),
+        _ => None,
+    };
+    let message: String = message.replace("\r\n", "\n").chars().filter_map(clean).collect();
     let message = message.trim();
     if message.is_empty() {
         return Err("the message is empty".into());
@@ -137,13 +148,7 @@ fn check_message(message: &str) -> Result<&str, String> {
     if message.chars().count() > MAX_MESSAGE_CHARS {
         return Err(format!("the message is longer than {MAX_MESSAGE_CHARS} characters"));
     }
-    // Allow the invisible characters U+200E and U+200F: right-to-left text often has them, and they affect only the
-    // direction of the characters beside them.
-    let is_allowed = |letter: char| !is_unprintable(letter) || matches!(letter, '\n' | '\t' | '\u{200e}' | '\u{200f}');
-    if !message.chars().all(is_allowed) {
-        return Err("the message contains invisible characters".into());
-    }
-    Ok(message)
+    Ok(message.to_owned())
 }
 
 fn now_millis() -> u64 {
@@ -188,11 +193,14 @@ mod tests {
             (&longest, Some(&*longest)),
             (&longer, None),
             (" \n ", None),
-            ("a\u{0}b", None),
-            ("a\u{202e}b", None),
+            ("a\u{0}b", Some("ab")),
+            ("a\u{202e}b", Some("ab")),
+            ("\u{feff} hy\u{ad}phen\u{200b}", Some("hyphen")),
+            ("a\r\nb\rc\u{2028}d", Some("a\nb\nc\nd")),
+            ("\u{ad} \u{200b}", None),
             ("\u{200f}C++\u{200e} שלום", Some("\u{200f}C++\u{200e} שלום")),
         ] {
-            assert_eq!(check_message(message).ok(), expected, "{message:?}");
+            assert_eq!(clean_message(message).ok().as_deref(), expected, "{message:?}");
         }
     }
 }

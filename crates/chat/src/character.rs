@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use wingbeat::prelude::*;
-use wingbeat::token::{Dated, MaxAge, SignError, TokenError, Tokens, VerifyOptions};
+use wingbeat::token::{SignError, SignOptions, Tokens, VerifyOptions};
 
 use crate::channel::ChatChannel;
 
@@ -38,7 +38,6 @@ pub(crate) struct Character {
 pub(crate) enum NameError {
     Empty,
     TooLong,
-    Unprintable,
 }
 
 impl std::fmt::Display for NameError {
@@ -46,23 +45,21 @@ impl std::fmt::Display for NameError {
         match self {
             Self::Empty => f.write_str("Please enter your name."),
             Self::TooLong => write!(f, "Please enter a name of at most {MAX_NAME_CHARS} characters."),
-            Self::Unprintable => f.write_str("Please enter a name without invisible characters."),
         }
     }
 }
 
 impl Character {
-    /// Creates a character with a random id. Whitespace in the name becomes single spaces.
+    /// Creates a character with a random id. In the name, whitespace becomes single spaces, and invisible characters
+    /// are removed.
     pub(crate) fn named(name: &str) -> Result<Self, NameError> {
+        let name = name.replace(|letter: char| is_unprintable(letter) && !letter.is_whitespace(), "");
         let name = name.split_whitespace().collect::<Vec<_>>().join(" ");
-        if name.is_empty() {
+        if name.chars().all(is_blank) {
             return Err(NameError::Empty);
         }
         if name.chars().count() > MAX_NAME_CHARS {
             return Err(NameError::TooLong);
-        }
-        if name.chars().any(is_unprintable) || name.chars().all(is_blank) {
-            return Err(NameError::Unprintable);
         }
         let random = getrandom::u64().expect("the system has randomness");
         Ok(Self { id: random & MAX_ID, name })
@@ -70,17 +67,13 @@ impl Character {
 
     /// Creates a token for the character. It is valid for a day.
     pub(crate) fn sign(&self, tokens: &Tokens) -> Result<String, SignError> {
-        tokens.sign(SALT, self)
+        tokens.sign_with(SALT, self, SignOptions::DEFAULT.with_session(&self.session_id()))
     }
 
-    /// Verifies a token and returns its character.
-    pub(crate) fn verify(tokens: &Tokens, token: &str) -> Result<Self, TokenError> {
-        tokens.verify(SALT, token)
-    }
-
-    /// As [`verify`](Self::verify), but also accepts an expired token.
-    pub(crate) fn identify(tokens: &Tokens, token: &str) -> Result<Dated<Self>, TokenError> {
-        tokens.verify_dated(SALT, token, VerifyOptions::DEFAULT.with_max_age(MaxAge::Infinite))
+    /// The id of the character's only session. Each login creates a character, so the character's random id serves.
+    /// An application with accounts needs another random id for each login.
+    pub(crate) fn session_id(&self) -> String {
+        self.id.to_string()
     }
 
     /// The id of all sockets of this character.
@@ -124,7 +117,8 @@ impl Socket for CharacterSocket {
     }
 
     async fn connect(params: &Params, cx: &ConnectInfo<()>) -> Result<Self, Refusal> {
-        let Some(token) = params.get("token") else { return Ok(Self { character: None }) };
+        // The page keeps its token out of the URL. A parameter is easier for a client in a terminal.
+        let Some(token) = cx.auth_token().or(params.get("token")) else { return Ok(Self { character: None }) };
         let token = cx.tokens().verify_dated(SALT, token, VerifyOptions::DEFAULT)?;
         cx.login(&token.validity, Self { character: Some(Arc::new(token.data)) })
     }
@@ -136,15 +130,7 @@ impl Socket for CharacterSocket {
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, SystemTime};
-
-    use wingbeat::token::SignOptions;
-
     use super::*;
-
-    fn tokens() -> Tokens {
-        Tokens::new("a secret of the tests, long enough").unwrap()
-    }
 
     #[test]
     fn names() {
@@ -156,12 +142,13 @@ mod tests {
             (" \n ", Err(NameError::Empty)),
             ("123456789012345678901234", Ok("123456789012345678901234")),
             ("1234567890123456789012345", Err(NameError::TooLong)),
-            ("A\u{202e}da", Err(NameError::Unprintable)),
-            ("A\u{200b}da", Err(NameError::Unprintable)),
-            ("A\u{0}da", Err(NameError::Unprintable)),
-            ("\u{200d}", Err(NameError::Unprintable)),
-            ("\u{200c} \u{fe0f}", Err(NameError::Unprintable)),
-            ("\u{3164}", Err(NameError::Unprintable)),
+            ("A\u{202e}da", Ok("Ada")),
+            ("A\u{200b}da \u{feff} Love\u{ad}lace", Ok("Ada Lovelace")),
+            ("A\u{0}da\nL", Ok("Ada L")),
+            ("\u{ad}", Err(NameError::Empty)),
+            ("\u{200d}", Err(NameError::Empty)),
+            ("\u{200c} \u{fe0f}", Err(NameError::Empty)),
+            ("\u{3164}", Err(NameError::Empty)),
             ("👩\u{200d}🚀", Ok("👩\u{200d}🚀")),
         ] {
             let name = Character::named(given).map(|character| character.name);
@@ -172,23 +159,5 @@ mod tests {
     #[test]
     fn equal_names_get_different_ids() {
         assert_ne!(Character::named("Ada").unwrap().id, Character::named("Ada").unwrap().id);
-    }
-
-    #[test]
-    fn tokens_of_characters() {
-        let ada = Character::named("Ada").unwrap();
-        let token = ada.sign(&tokens()).unwrap();
-        assert_eq!(Character::verify(&tokens(), &token), Ok(ada.clone()));
-        let forged = format!("{}AAAA", &token[..token.len() - 4]);
-        for bad in ["", "x", "a.b.c", &token[..20], &forged] {
-            assert_eq!(Character::verify(&tokens(), bad), Err(TokenError::Invalid), "{bad}");
-        }
-        let other = Tokens::new("another secret, long enough as well").unwrap();
-        assert_eq!(Character::verify(&other, &token), Err(TokenError::Invalid));
-        let for_another_purpose = tokens().sign("user socket", &ada).unwrap();
-        assert_eq!(Character::verify(&tokens(), &for_another_purpose), Err(TokenError::Invalid));
-        let yesterday = SignOptions::DEFAULT.with_signed_at(SystemTime::now() - Duration::from_secs(86_401));
-        let old = tokens().sign_with(SALT, &ada, yesterday).unwrap();
-        assert_eq!(Character::verify(&tokens(), &old), Err(TokenError::Expired));
     }
 }

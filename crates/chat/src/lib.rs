@@ -29,14 +29,16 @@ const LINGER: Duration = Duration::from_secs(5);
 /// The history of each topic, for clients that return: messages of one day, and at most as many as the page shows.
 const HISTORY: History = History::new().with_max_messages(500).with_max_age(Duration::from_secs(24 * 60 * 60));
 
-/// How long a logout is remembered at least: the lifetime of a token.
+/// How long a logout is remembered at least: the lifetime of a token. If the server drops a logout later for lack of
+/// space, it ends all sessions that are older.
 const REVOKE_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Returns the endpoint of the chat: its socket at `/socket`, with presence and a history for each topic.
 #[must_use]
 pub fn endpoint(config: Config) -> Endpoint {
+    let options = MountOptions::new().with_auth_token(true).with_longpoll(LongPollOptions::new());
     Endpoint::new(config)
-        .socket_with::<CharacterSocket>("/socket", MountOptions::new().with_longpoll(LongPollOptions::new()))
+        .socket_with::<CharacterSocket>("/socket", options)
         .with_presence("chat:*", PresenceOptions::new().with_linger(LINGER))
         .with_history("chat:*", HISTORY)
         .with_revocations(REVOKE_FOR)

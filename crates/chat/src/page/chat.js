@@ -4,7 +4,7 @@
 import { Socket } from "/wingbeat.js";
 import { Composer, complain, find } from "./composer.js";
 import { Idle } from "./idle.js";
-import { clearSaved, openSaved } from "./saved.js";
+import { clearSaved, load, openSaved } from "./saved.js";
 import { topicName, showCount } from "./topic.js";
 import { mayDiscard, Topics } from "./topics.js";
 import { Refused, Session } from "./session.js";
@@ -12,6 +12,7 @@ import { Refused, Session } from "./session.js";
 /** The time for a WebSocket to open and to answer. After it, the client uses long polling. */
 const FALLBACK_MS = 2500;
 const CONNECTION = { connecting: "Connecting", open: "Connected", lost: "Reconnecting", removed: "Removed" };
+const UNCONFIRMED_LOGOUT = "The server has not confirmed the logout, so you may still be logged in. Please try again.";
 
 const loginPage = find("login-page");
 const chat = find("chat");
@@ -22,9 +23,11 @@ const topicField = /** @type {HTMLInputElement} */ (find("topic"));
 /** Whether the page is so narrow that the list of topics is behind a button. The style sheet uses the same width. */
 const narrow = matchMedia("(max-width: 47.99rem)");
 
-const session = Session.found();
+/** Tells the browser's other windows of a logout. A window without a connection cannot learn of it from the server. */
+const logouts = new BroadcastChannel("wingbeat.logouts");
 const composer = new Composer();
 const idle = new Idle((away) => topics?.setAway(away));
+let session = Session.found();
 /** @type {Socket | null} */
 let socket = null;
 /** @type {Topics | null} */
@@ -34,9 +37,6 @@ let loggingOut = false;
 /** @type {"connecting" | "open" | "lost"} */
 let connection = "connecting";
 
-/** @param {unknown} error */
-const wordsOf = (error) => (error instanceof Refused ? error.message : "The server cannot be reached. Please try again.");
-
 // This section handles the login.
 
 /** @param {string} reason why the user must log in again; empty if there is no reason */
@@ -45,7 +45,7 @@ function showLogin(reason) {
   chat.hidden = true;
   loginPage.hidden = false;
   document.title = "Wingbeat";
-  nameField.value = session.character?.name ?? "";
+  nameField.value = load("name");
   complain(nameField, reason);
   nameField.focus();
 }
@@ -57,39 +57,36 @@ find("login").addEventListener("submit", async (event) => {
   if (loggingIn) return;
   loggingIn = true;
   try {
-    await session.login(name);
-    enter();
+    enter(await Session.login(name));
   } catch (error) {
-    complain(nameField, wordsOf(error));
+    complain(nameField, error instanceof Refused ? error.message : "The server cannot be reached. Please try again.");
   }
   loggingIn = false;
 });
 
-/** Connects with the current token, and shows the topics. */
-function enter() {
+/** Connects, and shows the topics. @param {Session} entered */
+function enter(entered) {
+  session = entered;
+  openSaved(entered.character.name);
+  find("me").textContent = entered.character.name;
   find("loading").hidden = true;
-  openSaved(session.character?.name ?? "");
   loginPage.hidden = true;
   chat.hidden = false;
-  /** @type {Socket} */
-  const opened = new Socket("/socket", { params: () => askForParams(opened), longPollFallbackMs: FALLBACK_MS });
-  opened.onOpen(() => {
-    session.handleOpen();
-    showConnection("open");
-  });
-  opened.onError(() => session.handleError());
+  const authToken = entered.tokens((isLogout) => leave(entered, isLogout || loggingOut));
+  const opened = new Socket("/socket", { authToken, longPollFallbackMs: FALLBACK_MS });
+  opened.onOpen(() => showConnection("open"));
   opened.onClose(() => {
     if (socket === opened) showConnection("lost");
   });
   socket = opened;
-  topics = new Topics(opened, session, idle, {
+  topics = new Topics(opened, entered, idle, {
     list: find("topics"),
     logs: find("logs"),
     people: find("people"),
     changed: showTopic,
     typing: showTyping,
     news: showNews,
-    refused: handleRefused,
+    chosen: returnToMessages,
     left: handleLeft,
     edit: (text) => composer.append(text),
   });
@@ -98,65 +95,57 @@ function enter() {
   // Showing a topic changes the address, so read it first.
   const requested = topicInAddress();
   const saved = topics.restore();
-  if (!requested || !openTopic(requested)) openTopic(saved);
+  if (topics.objection(requested)) openTopic(saved);
+  if (requested) openTopic(requested);
 }
 
 /**
- * Returns the parameters for the next connection, with a renewed token if needed. Shows the login if the token is invalid.
- * @param {Socket} asking
+ * Shows the login after a session has ended. Only a logout deletes the saved topics and drafts.
+ * @param {Session} ended
+ * @param {boolean} isLogout
  */
-async function askForParams(asking) {
-  try {
-    return await session.params();
-  } catch (error) {
-    if (socket !== asking) throw error;
-    if (error instanceof Refused) handleBadToken(error);
-    else showConnection("lost");
-    throw error;
-  } finally {
-    find("me").textContent = session.character?.name ?? "";
-  }
-}
-
-/** Shows the login. The saved drafts and messages stay for the next login, unless the user has logged out. @param {Refused} error */
-function handleBadToken(error) {
-  if (!error.isLogout) return leave(`Login failed: ${error.message}. Enter your name to log in again.`);
-  const unsent = topics?.unsent ? " Your unsent messages were discarded." : "";
-  // The server disconnects this window, too, perhaps before its request to log out has an answer.
-  leave(loggingOut ? "" : `You have logged out.${unsent}`);
-  clearSaved();
-}
-
-/** @param {string} reason why the user must log in again; empty if the user has just logged out */
-function leave(reason) {
+function leave(ended, isLogout) {
+  if (ended !== session) return;
+  const reason = explainEnd(isLogout);
   const left = socket;
+  session = null;
   socket = null;
   topics?.leaveAll();
   topics = null;
   left?.disconnect();
-  session.forget();
+  ended.forget();
   showTopic(0);
   find("logout-error").textContent = "";
   showSide(false);
   showLogin(reason);
+  if (!isLogout) return;
+  clearSaved();
+  logouts.postMessage(ended.character.id);
 }
 
+/** Tells the user why the login appears, and what happens to unsent messages. @param {boolean} isLogout */
+function explainEnd(isLogout) {
+  if (loggingOut) return "";
+  if (isLogout) return `You have logged out.${topics?.unsent ? " Your unsent messages were discarded." : ""}`;
+  if (topics?.unsent) return "Your session has ended. Log in with the same name to get your unconfirmed messages back as drafts.";
+  return "Your session has ended. Please log in again.";
+}
+
+logouts.addEventListener("message", ({ data: id }) => {
+  if (session?.isMine(id)) leave(session, true);
+});
+
 find("logout").addEventListener("click", async () => {
-  if (loggingOut || !mayDiscard(topics?.unsent ?? 0)) return;
-  const current = socket;
+  const ending = session;
+  if (!ending || loggingOut || !mayDiscard(topics?.unsent ?? 0)) return;
   loggingOut = true;
   find("logout").textContent = "Logging out…";
   find("logout-error").textContent = "";
-  const hasEnded = await session.logout().then(() => true, () => false);
+  const hasEnded = await ending.logout().then(() => true, () => false);
+  if (hasEnded) leave(ending, true);
+  else if (ending === session) find("logout-error").textContent = UNCONFIRMED_LOGOUT;
   loggingOut = false;
   find("logout").textContent = "Log out";
-  if (socket !== current) return;
-  if (!hasEnded) {
-    find("logout-error").textContent = "The server has not confirmed the logout, so you may still be logged in. Please try again.";
-    return;
-  }
-  leave("");
-  clearSaved();
 });
 
 /** Shows the state of the connection, or that the user was removed from the shown topic. @param {typeof connection} latest */
@@ -181,17 +170,18 @@ window.addEventListener("hashchange", () => {
   if (name !== "") openTopic(name);
 });
 
-/** Returns whether the topic is shown. @param {string} name */
+/** Shows a topic, or the reason why it cannot be opened. @param {string} name */
 function openTopic(name) {
-  try {
-    topics?.open(name);
-    complain(topicField, "");
-    composer.focus();
-    return true;
-  } catch (error) {
+  if (!topics) return;
+  const objection = topics.objection(name);
+  complain(topicField, objection);
+  showSide(objection !== "" && narrow.matches);
+  if (objection) {
     topicField.value = name;
-    complain(topicField, /** @type {Error} */ (error).message);
-    return false;
+    topicField.focus();
+  } else {
+    topics.open(name);
+    composer.focus();
   }
 }
 
@@ -216,7 +206,12 @@ function showTopic(unread) {
   if (!isOther || !topics) return;
   showNews("");
   history.replaceState(null, "", topic ? `#${new URLSearchParams({ room: topic })}` : location.pathname + location.search);
-  if (topic === undefined || !side.classList.contains("open")) return;
+  if (topic !== undefined) returnToMessages();
+}
+
+/** Closes the list of topics if it covers the messages. */
+function returnToMessages() {
+  if (!side.classList.contains("open")) return;
   showSide(false);
   composer.focus();
 }
@@ -238,17 +233,6 @@ function showNews(news) {
 /** The user has left a topic. Its button had the focus and is now removed, so this moves the focus to a field. */
 function handleLeft() {
   (side.classList.contains("open") || !topics?.shown ? topicField : composer).focus();
-}
-
-/**
- * @param {string} name
- * @param {string} reason
- */
-function handleRefused(name, reason) {
-  showSide(narrow.matches);
-  topicField.value = name;
-  complain(topicField, `You cannot enter ${name}: ${reason}.`);
-  topicField.focus();
 }
 
 find("join").addEventListener("submit", (event) => {
@@ -283,16 +267,5 @@ document.addEventListener("visibilitychange", () => {
   if (!document.hidden) topics?.look();
 });
 
-// The server checks a stored token before the page uses it.
-if (!session.hasToken) {
-  showLogin("");
-} else {
-  try {
-    await session.params();
-    enter();
-  } catch (error) {
-    // Forget the token only if the server refused it. If the server is just down, the token works after a reload.
-    if (error instanceof Refused) handleBadToken(error);
-    else showLogin(wordsOf(error));
-  }
-}
+if (session) enter(session);
+else showLogin("");

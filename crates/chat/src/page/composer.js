@@ -1,6 +1,6 @@
 // The field in which the user writes a message. Each topic has its own draft.
 
-import { load, save } from "./saved.js";
+import { draftKey, load, save } from "./saved.js";
 
 /** @typedef {import("./topic.js").Topic} Topic */
 
@@ -8,6 +8,8 @@ import { load, save } from "./saved.js";
 const MAX_CHARS = 1000;
 /** If at most this many characters are left for a message, the page shows their number. */
 const COUNT_FROM = 100;
+
+const characters = (/** @type {number} */ count) => (count === 1 ? "1 character" : `${count} characters`);
 
 export const find = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
 
@@ -52,7 +54,7 @@ export class Composer {
     find("removed").hidden = !topic?.isRemoved;
     find("send").toggleAttribute("disabled", Boolean(topic?.isRemoved));
     if (isOther) {
-      this.#field.value = topic ? load(`draft.${topic.name}`) : "";
+      this.#field.value = topic ? load(draftKey(topic.name)) : "";
       this.#field.placeholder = topic ? `Write a message in ${topic.name}` : "";
       this.#handleEdit();
     }
@@ -88,7 +90,7 @@ export class Composer {
 
   /** Saves the draft, and adapts the height of the field to it. */
   #handleEdit() {
-    if (this.#topic) save(`draft.${this.#topic.name}`, this.#field.value);
+    if (this.#topic) save(draftKey(this.#topic.name), this.#field.value);
     complain(this.#field, "");
     this.#field.style.height = "auto";
     this.#field.style.height = `${this.#field.scrollHeight}px`;
@@ -103,8 +105,8 @@ export class Composer {
   #showHint() {
     const left = this.#charsLeft();
     let hint = "";
-    if (left < 0) hint = `${-left} characters too many`;
-    else if (left <= COUNT_FROM) hint = `${left} characters left`;
+    if (left < 0) hint = `${characters(-left)} too many`;
+    else if (left <= COUNT_FROM) hint = `${characters(left)} left`;
     else if (this.#topic?.outbox.isSending && !this.#isConnected) hint = "Your messages will be sent when the connection is back.";
     if (find("message-left").textContent !== hint) find("message-left").textContent = hint;
   }

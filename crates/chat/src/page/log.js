@@ -44,6 +44,8 @@ export class Log {
   #last = null;
   /** Whether the list scrolls to new messages. */
   #follows = true;
+  /** The request for the animation frame in which the list will scroll to its end. */
+  #scrollFrame = 0;
   #list = document.createElement("ol");
   #empty = paragraph("empty", "No recent messages.");
   #older = paragraph("empty", `Only the last ${MAX_MESSAGES} messages are kept.`);
@@ -129,8 +131,13 @@ export class Log {
       this.#older.hidden = false;
     }
     if (this.#messages.length === MAX_MESSAGES) this.#older.hidden = false;
-    if (mine || this.#follows) this.scrollToEnd();
-    else this.#newest.hidden = false;
+    if (!mine && !this.#follows) {
+      this.#newest.hidden = false;
+      return;
+    }
+    // Scrolling makes the browser lay out the page, so scroll once for all lines of a frame.
+    cancelAnimationFrame(this.#scrollFrame);
+    this.#scrollFrame = requestAnimationFrame(() => this.scrollToEnd());
   }
 }
 

@@ -51,9 +51,9 @@ export class Outbox {
     this.#queue = queue;
   }
 
-  /** The number of unsent messages, including rejected ones. */
-  get count() {
-    return this.#queue.unsent.length;
+  /** The texts of the unsent messages, including rejected ones. */
+  get texts() {
+    return this.#queue.unsent.map(({ message }) => message.message);
   }
 
   get isSending() {

@@ -1,11 +1,14 @@
 // The user's topics, drafts and unsent messages, which the tab's storage keeps across a reload.
 //
-// They belong to a name, not to a character: when a token expires, the user logs in again and gets a new character.
+// They belong to a name, so they outlast a session that a restart has ended. Its unsent messages become drafts.
 
 const PREFIX = "wingbeat.saved.";
 
 /** The key under which a `SendQueue` stores the unsent messages of a topic. @param {string} topic */
 export const unsentKey = (topic) => `${PREFIX}unsent.${topic}`;
+
+/** The key for `load` and `save` of a topic's draft. @param {string} topic */
+export const draftKey = (topic) => `draft.${topic}`;
 
 /** Keeps the saved data if it belongs to `name`, and deletes it otherwise. @param {string} name */
 export function openSaved(name) {

@@ -10,14 +10,23 @@ import { Typed, Typing } from "./typing.js";
 /** @typedef {import("./session.js").Session} Session */
 /** @typedef {import("/wingbeat.js").Socket} Socket */
 
+/** The invisible characters that `is_unprintable` in `src/character.rs` lists, except for whitespace. */
+const INVISIBLE = /[\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060-\u206f\ufeff]|(?!\s)\p{Cc}/gu;
+
 const clock = new Intl.DateTimeFormat(undefined, { hour: "numeric", minute: "2-digit" });
 
 /**
- * Converts text to the name of a topic: lower case, hyphens instead of spaces, and no `#` at the beginning.
+ * Converts text to the name of a topic: lower case, hyphens instead of spaces, no invisible characters, and no `#` at
+ * the beginning.
  * @param {string} text
  */
 export function topicName(text) {
-  return text.trim().toLowerCase().normalize().replace(/^#/, "").replace(/\s+/g, "-");
+  return text.replace(INVISIBLE, "").trim().toLowerCase().normalize().replace(/^#/, "").replace(/\s+/g, "-");
+}
+
+/** Whether the server accepts this result of `topicName`, as `check_topic` in `src/channel.rs` does. @param {string} name */
+export function isTopicName(name) {
+  return /^[-a-z0-9\P{ASCII}]{1,32}$/u.test(name) && /[^\p{Default_Ignorable_Code_Point}\u2800]/u.test(name);
 }
 
 /**
@@ -66,7 +75,6 @@ export class Topic {
    * @param {(topic: Topic, mine: boolean) => void} handlers.received a message has arrived
    * @param {(topic: Topic) => void} handlers.typing somebody has started or stopped typing
    * @param {(topic: Topic, news: string) => void} handlers.news somebody has joined or left
-   * @param {(topic: Topic, reason: string) => void} handlers.refused the topic's name is invalid
    * @param {() => void} handlers.changed the unsent messages have changed, or the user was removed
    * @param {(text: string) => void} handlers.edit the user has taken a rejected message back
    * @param {(topic: Topic) => void} handlers.chosen the user has selected the topic
@@ -113,10 +121,7 @@ export class Topic {
     this.#channel
       .join()
       .receive("ok", () => this.#handleJoined())
-      .receive("error", ({ reason }) => {
-        if (/^a room's name /.test(reason) && this.outbox.count === 0) handlers.refused(this, wordsOf(reason));
-        else this.#handleRefused(reason);
-      });
+      .receive("error", ({ reason }) => this.#handleRefused(reason));
   }
 
   get unread() {

@@ -1,7 +1,7 @@
 // The joined topics, and the one that is shown.
 
-import { load, save, unsentKey } from "./saved.js";
-import { Topic } from "./topic.js";
+import { draftKey, load, save, unsentKey } from "./saved.js";
+import { isTopicName, Topic } from "./topic.js";
 
 /** @typedef {import("./idle.js").Idle} Idle */
 /** @typedef {import("./session.js").Session} Session */
@@ -40,7 +40,7 @@ export class Topics {
    * @param {(text: string) => void} handlers.edit the user has taken a rejected message back
    * @param {() => void} handlers.typing somebody has started or stopped typing in the shown topic
    * @param {(news: string) => void} handlers.news somebody has joined or left the shown topic
-   * @param {(name: string, reason: string) => void} handlers.refused the name of a topic is invalid
+   * @param {() => void} handlers.chosen the user has selected a topic in the list
    * @param {() => void} handlers.left the user has left a topic, and its button was removed
    */
   constructor(socket, session, idle, handlers) {
@@ -52,7 +52,7 @@ export class Topics {
 
   /** The number of unsent messages in all topics. */
   get unsent() {
-    return [...this.#topics.values()].reduce((sum, topic) => sum + topic.outbox.count, 0);
+    return [...this.#topics.values()].reduce((sum, topic) => sum + topic.outbox.texts.length, 0);
   }
 
   /** Joins the saved topics, and returns the name of the one to show. */
@@ -70,11 +70,14 @@ export class Topics {
     this.open(name);
   }
 
-  /**
-   * Shows a topic, and joins it first if necessary. Throws an error with a text for the user if there are too many
-   * topics.
-   * @param {string} name
-   */
+  /** Tells the user why a topic cannot be opened. Returns an empty text if it can. @param {string} name */
+  objection(name) {
+    if (this.#topics.has(name)) return "";
+    if (!isTopicName(name)) return `You cannot enter ${name}: a topic's name is made of 1 to 32 letters, digits and hyphens.`;
+    return this.#topics.size < MAX_TOPICS ? "" : `You are in ${MAX_TOPICS} topics. Leave one first.`;
+  }
+
+  /** Shows a topic, and joins it first if necessary. @param {string} name */
   open(name) {
     const topic = this.#topics.get(name) ?? this.#enter(name);
     this.shown = topic;
@@ -95,15 +98,22 @@ export class Topics {
     for (const topic of this.#topics.values()) topic.setAway(away);
   }
 
+  /**
+   * Leaves all topics at the end of a session, and turns unsent messages into drafts. Such a message may have arrived,
+   * and nobody would recognize it as a repeat if the next login, which is another character, sent it again.
+   */
   leaveAll() {
-    for (const topic of this.#topics.values()) topic.leave();
+    for (const [name, topic] of this.#topics) {
+      topic.leave();
+      sessionStorage.removeItem(unsentKey(name));
+      save(draftKey(name), [...topic.outbox.texts, load(draftKey(name))].filter(Boolean).join("\n"));
+    }
     this.#topics.clear();
     this.shown = null;
   }
 
   /** @param {string} name */
   #enter(name) {
-    if (this.#topics.size >= MAX_TOPICS) throw new Error(`You are in ${MAX_TOPICS} topics. Leave one first.`);
     const topic = new Topic(name, this.#socket, this.#session, this.#idle, {
       received: (topic, mine) => this.#handleMessage(topic, mine),
       typing: (topic) => {
@@ -112,15 +122,14 @@ export class Topics {
       news: (topic, news) => {
         if (topic === this.shown) this.#handlers.news(news);
       },
-      refused: (topic, reason) => {
-        this.#leave(topic);
-        this.#handlers.refused(topic.name, reason);
-      },
       changed: () => this.#changed(),
       edit: this.#handlers.edit,
-      chosen: (topic) => this.open(topic.name),
+      chosen: (topic) => {
+        this.open(topic.name);
+        this.#handlers.chosen();
+      },
       left: (topic) => {
-        if (!mayDiscard(topic.outbox.count)) return;
+        if (!mayDiscard(topic.outbox.texts.length)) return;
         this.#leave(topic);
         this.#handlers.left();
       },
