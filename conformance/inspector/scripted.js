@@ -38,7 +38,7 @@ const KEYS = [
     about: "A kind of frame, or a problem with it.",
     example: "-is:heartbeat",
     choices: [
-      { name: "error", about: "A protocol violation, an abnormal close, or an error reply." },
+      { name: "error", about: "A refused or lost connection, or another problem." },
       { name: "heartbeat", about: "It only shows that the sender is still connected." },
     ],
   },

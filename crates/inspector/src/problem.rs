@@ -1,10 +1,10 @@
-//! Decides which frames and which ends of connections count as errors. Lists highlight them, and the filter `is:error`
-//! finds them.
+//! Decides which frames, handshakes and ends of connections count as errors. Lists highlight them, and the filter
+//! `is:error` finds them.
 
 use std::ops::Deref;
 
 use crate::decode::Decoded;
-use crate::record::Frame;
+use crate::record::{End, Frame, Handshake};
 
 /// Whether a frame counts as an error. Lists highlight such frames, and the filter `is:error` finds them. `decoded` may
 /// be a [`LazyCell`](std::cell::LazyCell): the frame is then only decoded if it has no protocol violation and no
@@ -14,6 +14,16 @@ pub(crate) fn is_error(frame: &Frame, decoded: &dyn Deref<Target = Decoded>) -> 
     frame.violation.is_some() || is_bad_close(frame) || decoded.status.as_ref().is_some_and(is_failure)
 }
 
+/// Whether the beginning of a connection counts as an error: the server refused it, or its response is invalid.
+pub(crate) fn is_bad_handshake(handshake: &Handshake) -> bool {
+    handshake.refusal().is_some() || !handshake.faults.is_empty()
+}
+
+/// Whether the end of a connection counts as an error: a Close is missing, or its code is abnormal.
+pub(crate) fn is_bad_end(end: &End) -> bool {
+    end.is_unclean() || !is_normal_code(end.code)
+}
+
 fn is_bad_close(frame: &Frame) -> bool {
     let code = frame.payload.as_deref().and_then(|payload| payload.first_chunk());
     frame.opcode == 8 && code.is_some_and(|code| !is_normal_code(u16::from_be_bytes(*code)))
@@ -21,7 +31,7 @@ fn is_bad_close(frame: &Frame) -> bool {
 
 /// Whether a close code means that the connection ended as intended. This includes 1001 (shutdown) and 1012 (restart of
 /// the server).
-pub(crate) fn is_normal_code(code: u16) -> bool {
+fn is_normal_code(code: u16) -> bool {
     matches!(code, 1000 | 1001 | 1005 | 1012)
 }
 
@@ -52,7 +62,7 @@ mod tests {
             let entry = ndjson::entry(&format!(r#"{{"connection":1,"time":1,"from":"server","number":1,{line}}}"#));
             let Ok(Entry::Frame(frame)) = entry else { panic!("{entry:?}") };
             let decoded = Decoded { status: status.map(str::to_owned), ..Decoded::default() };
-            let is_found = query.matches(&Candidate { connection: &connection, frame: &frame, decoded: &&decoded });
+            let is_found = query.matches(&Candidate::of_frame(&connection, &frame, &&decoded));
             assert_eq!(
                 (Row::of(&connection, &frame, &decoded).is_error, is_found),
                 (expected, expected),

@@ -70,7 +70,7 @@ impl Export {
 /// A frame in a recording: its connection and its number.
 type FrameId = (u64, u64);
 
-/// The entries to export. The filter selects the same frames as in the page's list.
+/// The entries to export. The filter selects the same rows as in the page's list.
 fn wanted(recorder: &Recorder, query: Query, only: Option<u64>) -> Vec<Entry> {
     let mut entries = recorder.follow().take(usize::MAX);
     entries.retain(|entry| only.is_none_or(|only| only == entry.connection()));
@@ -80,7 +80,8 @@ fn wanted(recorder: &Recorder, query: Query, only: Option<u64>) -> Vec<Entry> {
     let rows = Watcher::new(recorder, query, only).rows(entries.clone());
     let matching = rows.iter().filter_map(|row| Some((row.connection, row.number?))).collect();
     let frames = with_whole_messages(&entries, matching);
-    let connections: HashSet<_> = frames.iter().map(|(connection, _)| *connection).collect();
+    let mut connections: HashSet<_> = frames.iter().map(|(connection, _)| *connection).collect();
+    connections.extend(rows.iter().filter(|row| matches!(row.kind, "open" | "end")).map(|row| row.connection));
     entries.retain(|entry| match entry {
         Entry::Frame(frame) => frames.contains(&id_of(frame)),
         Entry::Open(_) | Entry::Violation { .. } | Entry::End { .. } => connections.contains(&entry.connection()),

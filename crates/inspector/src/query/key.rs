@@ -1,14 +1,14 @@
 //! The keys of filters, as a table for the parser, the help and the completion. URLs of the page contain filters, and
 //! users keep them: keys and their values must keep their names and meanings.
 //!
-//! In the table, each closure gets the frame to test as `c`, a `Candidate`. `wanted` is the pattern that the user typed
+//! In the table, each closure gets the row to test as `c`, a `Candidate`. `wanted` is the pattern that the user typed
 //! after the key.
 
 use wingbeat_websocket::MessageKind;
 
-use super::{Candidate, number::Unit, pattern::Pattern};
+use super::{Candidate, Subject, number::Unit, pattern::Pattern};
 use crate::problem;
-use crate::record::{Origin, Side};
+use crate::record::{Frame, Origin, Side};
 
 /// A key of a filter, such as `topic` in `topic:chat:*`.
 #[derive(Debug)]
@@ -125,10 +125,11 @@ pub static KEYS: &[Key] = &[
         about: "The opcode of the frame (RFC 6455 §5.2).",
         example: "opcode:ping,pong,0x3",
         choices: OPCODES,
-        kind: KeyValueKind::Number(NumberProperty { unit: Unit::Count, read: |c| Some(c.frame.opcode.into()) }),
+        kind: KeyValueKind::Number(NumberProperty { unit: Unit::Count, read: |c| Some(c.frame()?.opcode.into()) }),
     },
     Key::number("size", "Bytes of the message, inflated, or else of the payload.", "size:>1k", Unit::Bytes, |c| {
-        Some(c.frame.message.as_ref().map_or(c.frame.payload_bytes, |message| message.message_bytes))
+        let frame = c.frame()?;
+        Some(frame.message.as_ref().map_or(frame.payload_bytes, |message| message.message_bytes))
     }),
     Key::number(
         "wire",
@@ -136,16 +137,22 @@ pub static KEYS: &[Key] = &[
         "wire:>=64",
         Unit::Bytes,
         |c| {
-            let wire_bytes = c.frame.message.as_ref().map_or(c.frame.wire_bytes(), |message| message.wire_bytes);
-            c.frame.has_header().then_some(wire_bytes)
+            let frame = c.frame()?;
+            let wire_bytes = frame.message.as_ref().map_or(frame.wire_bytes(), |message| message.wire_bytes);
+            frame.has_header().then_some(wire_bytes)
         },
     ),
     Key::number("time", "The time since the connection opened.", "time:>2s", Unit::Time, |c| {
-        c.frame.at.since(c.connection.opened_at).as_micros().try_into().ok()
+        let at = match c.subject {
+            Subject::Open => c.connection.opened_at,
+            Subject::Frame(frame) => frame.at,
+            Subject::End(end) => end.at,
+        };
+        at.since(c.connection.opened_at).as_micros().try_into().ok()
     }),
     Key::number(
         "code",
-        "A Close with this code; 1005 is one without a code, 1006 the last frame before an end without a Close.",
+        "A Close with this code; 1005 is one without a code, 1006 the end of a connection without a Close.",
         "code:>=4000",
         Unit::Count,
         |c| close_code(c).map(u64::from),
@@ -171,73 +178,79 @@ pub static KEYS: &[Key] = &[
 ];
 
 static FROM: &[Choice] = &[
-    choice("client", "The client of the connection.", |c| c.frame.from == Side::Client),
-    choice("server", "The server of the connection.", |c| c.frame.from == Side::Server),
+    choice("client", "The client of the connection.", |c| c.is(|frame| frame.from == Side::Client)),
+    choice("server", "The server of the connection.", |c| c.is(|frame| frame.from == Side::Server)),
 ];
 
 static OPCODES: &[Choice] = &[
-    choice("text", "A text message, or its first frame.", |c| c.frame.opcode == 0x1 || ends(c, MessageKind::Text)),
-    choice("binary", "A binary message, or its first frame.", |c| {
-        c.frame.opcode == 0x2 || ends(c, MessageKind::Binary)
+    choice("text", "A text message, or its first frame.", |c| {
+        c.is(|frame| frame.opcode == 0x1 || ends(frame, MessageKind::Text))
     }),
-    choice("continuation", "Continues a message.", |c| c.frame.opcode == 0x0),
-    choice("close", "Begins or answers the closing handshake.", |c| c.frame.opcode == CLOSE),
-    choice("ping", "Asks for a Pong.", |c| c.frame.opcode == 0x9),
-    choice("pong", "Answers a Ping, or comes without one.", |c| c.frame.opcode == 0xA),
+    choice("binary", "A binary message, or its first frame.", |c| {
+        c.is(|frame| frame.opcode == 0x2 || ends(frame, MessageKind::Binary))
+    }),
+    choice("continuation", "Continues a message.", |c| c.is(|frame| frame.opcode == 0x0)),
+    choice("close", "Begins or answers the closing handshake.", |c| c.is(|frame| frame.opcode == CLOSE)),
+    choice("ping", "Asks for a Pong.", |c| c.is(|frame| frame.opcode == 0x9)),
+    choice("pong", "Answers a Ping, or comes without one.", |c| c.is(|frame| frame.opcode == 0xA)),
 ];
 
 static IS: &[Choice] = &[
-    choice("error", "A protocol violation, an abnormal close, or an error reply.", is_error),
+    choice(
+        "error",
+        "A refused or lost connection, a protocol violation, an abnormal close, or an error reply.",
+        is_error,
+    ),
     choice("heartbeat", "It only shows that the sender is still connected.", |c| c.decoded.is_heartbeat),
-    choice("control", "A Close, Ping or Pong.", |c| c.frame.is_control()),
-    choice("message", "The last frame of a message, or the only one.", |c| c.frame.message.is_some()),
-    choice("sent", "From the client, as in a browser's tools.", |c| c.frame.from == Side::Client),
-    choice("received", "From the server, as in a browser's tools.", |c| c.frame.from == Side::Server),
+    choice("control", "A Close, Ping or Pong.", |c| c.is(|frame| frame.is_control())),
+    choice("message", "The last frame of a message, or the only one.", |c| c.is(|frame| frame.message.is_some())),
+    choice("sent", "From the client, as in a browser's tools.", |c| c.is(|frame| frame.from == Side::Client)),
+    choice("received", "From the server, as in a browser's tools.", |c| c.is(|frame| frame.from == Side::Server)),
     choice("request", "It can be answered.", |c| c.decoded.request.is_some()),
     choice("reply", "It answers a request.", |c| c.decoded.reply_to.is_some()),
     choice("recovery", "A client asks for messages that it missed, or is told what it gets.", |c| {
         c.decoded.is_recovery()
     }),
     choice("fragment", "Part of a message in several frames.", |c| {
-        !c.frame.is_control() && (!c.frame.fin || c.frame.opcode == 0x0)
+        c.is(|frame| !frame.is_control() && (!frame.fin || frame.opcode == 0x0))
     }),
     choice("compressed", "A compressed message, or its first frame, which has RSV1 set.", |c| {
-        c.frame.reserved & 4 != 0
+        c.is(|frame| frame.reserved & 4 != 0)
     }),
-    choice("masked", "Its payload was masked.", |c| c.frame.mask.is_some()),
-    choice("violation", "It breaks a rule of RFC 6455.", |c| c.frame.violation.is_some()),
-    choice("injected", "A user of the inspector has sent it.", |c| c.frame.origin == Origin::Injected),
-    choice("dropped", "It never reached the other end.", |c| c.frame.origin == Origin::Dropped),
-    choice("edited", "The other end received this instead of the original.", |c| c.frame.origin == Origin::Edited),
+    choice("masked", "Its payload was masked.", |c| c.is(|frame| frame.mask.is_some())),
+    choice("violation", "It breaks a rule of RFC 6455.", |c| c.is(|frame| frame.violation.is_some())),
+    choice("injected", "A user of the inspector has sent it.", |c| c.is(|frame| frame.origin == Origin::Injected)),
+    choice("dropped", "It never reached the other end.", |c| c.is(|frame| frame.origin == Origin::Dropped)),
+    choice("edited", "The other end received this instead of the original.", |c| {
+        c.is(|frame| frame.origin == Origin::Edited)
+    }),
 ];
 
 const CLOSE: u8 = 0x8;
 
 /// Whether a message of this kind ends with the frame.
-fn ends(candidate: &Candidate<'_>, kind: MessageKind) -> bool {
-    candidate.frame.message.as_ref().is_some_and(|message| message.kind == kind)
+fn ends(frame: &Frame, kind: MessageKind) -> bool {
+    frame.message.as_ref().is_some_and(|message| message.kind == kind)
 }
 
-/// The close code that a frame matches: the code of a Close frame, or 1006 for the last frame of a connection that
-/// ended without a Close.
+/// The code of a Close frame, or 1006 for the end of a connection that was accepted and had no Close.
 fn close_code(candidate: &Candidate<'_>) -> Option<u16> {
-    let Candidate { connection, frame, .. } = candidate;
-    if frame.opcode == CLOSE {
-        return match frame.payload.as_deref()? {
+    match candidate.subject {
+        Subject::Frame(frame) if frame.opcode == CLOSE => match frame.payload.as_deref()? {
             [high, low, ..] => Some(u16::from_be_bytes([*high, *low])),
             [] | [_] => Some(1005),
-        };
+        },
+        Subject::End(end) if end.code == 1006 && candidate.connection.handshake.refusal().is_none() => Some(end.code),
+        Subject::Open | Subject::Frame(_) | Subject::End(_) => None,
     }
-    let is_last = frame.number >= connection.from_client.frames + connection.from_server.frames;
-    if !is_last {
-        return None;
-    }
-    let end = connection.end.as_ref()?;
-    (end.code == 1006).then_some(end.code)
 }
 
 fn is_error(candidate: &Candidate<'_>) -> bool {
-    close_code(candidate) == Some(1006) || problem::is_error(candidate.frame, candidate.decoded)
+    match candidate.subject {
+        Subject::Open => problem::is_bad_handshake(&candidate.connection.handshake),
+        Subject::Frame(frame) => problem::is_error(frame, candidate.decoded),
+        Subject::End(end) => problem::is_bad_end(end),
+    }
 }
 
 /// The path of an absolute or relative URL.

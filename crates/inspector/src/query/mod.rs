@@ -16,6 +16,9 @@
 //! and `*` has no special meaning. Words with a colon that have no known key, such as `chat:lobby` or `https://..`, are
 //! text. A missing closing quote is added at the end, so a filter works while it is typed.
 //!
+//! The beginning and the end of a connection are checked too. They match the keys that describe their connection, their
+//! time and `is:error`, but no test of a frame's header or content.
+//!
 //! Users keep filters in URLs of the page, so later versions must still accept this syntax.
 //!
 //! `&str → parser → QueryTerm → matches(Candidate)`. `Display` returns a text with the same meaning.
@@ -40,7 +43,7 @@ use term::QueryTerm;
 
 use crate::{
     decode::Decoded,
-    record::{Connection, Frame},
+    record::{Connection, End, Frame},
 };
 
 /// The longest filter, in bytes.
@@ -52,16 +55,46 @@ pub(crate) const MAX_TESTS: usize = 64;
 /// The deepest nesting of parentheses and negations.
 pub(crate) const MAX_DEPTH: usize = 32;
 
-/// A frame, with everything that a filter can check.
+/// A row of a list, with everything that a filter can check.
 #[derive(Clone, Copy)]
 pub(crate) struct Candidate<'c> {
     /// The current state of its connection.
     pub connection: &'c Connection,
-    /// The frame.
-    pub frame: &'c Frame,
+    /// What the row shows.
+    pub subject: Subject<'c>,
     /// The decoded message: a reference, or a [`LazyCell`](std::cell::LazyCell) that decodes it only if the filter
-    /// needs it.
+    /// needs it. It is empty if the subject is no frame.
     pub decoded: &'c dyn Deref<Target = Decoded>,
+}
+
+/// A frame, or the beginning or end of a connection.
+#[derive(Clone, Copy)]
+pub(crate) enum Subject<'c> {
+    Open,
+    Frame(&'c Frame),
+    End(&'c End),
+}
+
+impl<'c> Candidate<'c> {
+    pub(crate) const fn of_frame(
+        connection: &'c Connection,
+        frame: &'c Frame,
+        decoded: &'c dyn Deref<Target = Decoded>,
+    ) -> Self {
+        Self { connection, subject: Subject::Frame(frame), decoded }
+    }
+
+    const fn frame(&self) -> Option<&'c Frame> {
+        match self.subject {
+            Subject::Frame(frame) => Some(frame),
+            Subject::Open | Subject::End(_) => None,
+        }
+    }
+
+    /// Whether the subject is a frame that passes `test`.
+    fn is(&self, test: impl FnOnce(&Frame) -> bool) -> bool {
+        self.frame().is_some_and(test)
+    }
 }
 
 /// A filter for frames. The default matches every frame.
@@ -74,7 +107,7 @@ impl Query {
         parser::parse(text).map(Self)
     }
 
-    /// Whether the frame matches.
+    /// Whether the row matches.
     #[must_use]
     pub(crate) fn matches(&self, candidate: &Candidate<'_>) -> bool {
         self.0.holds(candidate)

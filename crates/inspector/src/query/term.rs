@@ -77,9 +77,11 @@ impl QueryTerm {
 impl Test {
     fn holds(&self, candidate: &Candidate<'_>) -> bool {
         match self {
-            Self::Text(pattern) => candidate.frame.content().is_some_and(|content| match &*candidate.frame.masked {
-                [] => pattern.matches(content),
-                masked => pattern.matches(with_unknown_bytes(content, masked)),
+            Self::Text(pattern) => candidate.is(|frame| {
+                frame.content().is_some_and(|content| match &*frame.masked {
+                    [] => pattern.matches(content),
+                    masked => pattern.matches(with_unknown_bytes(content, masked)),
+                })
             }),
             Self::Choice(_, choice) => (choice.holds)(candidate),
             Self::Number(_, property, operator, operand) => {
@@ -87,7 +89,7 @@ impl Test {
             }
             Self::Words(_, words, pattern) => (words.find)(candidate, pattern),
             Self::Path(path) => {
-                let has_masks = !candidate.frame.masked.is_empty();
+                let has_masks = candidate.is(|frame| !frame.masked.is_empty());
                 candidate.decoded.body.as_ref().is_some_and(|body| path.matches_body(body, has_masks))
             }
         }

@@ -11,6 +11,9 @@ use crate::{
     decode::{Decoded, Protocol, decode},
     query::{Candidate, KEYS, MAX_DEPTH, MAX_QUERY_BYTES, MAX_TESTS, Query},
     record::{Connection, End, Frame, Handshake, Message, Origin, Side, Tally, Timestamp},
+    recorder::{Recorder, RecorderOptions},
+    tests::read_entries,
+    view::Watcher,
 };
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -29,7 +32,7 @@ impl Recording {
         let mut found = Vec::new();
         for (frame, decoded) in &self.frames {
             let connection = &self.connections[frame.connection as usize - 1];
-            if query.matches(&Candidate { connection, frame, decoded: &decoded }) {
+            if query.matches(&Candidate::of_frame(connection, frame, &decoded)) {
                 found.push(frame.number);
             }
         }
@@ -196,9 +199,9 @@ fn cl_in7_a_filter_takes_what_it_says() {
         ("code:4001", &[8]),
         ("code:>=4000", &[8]),
         ("code:1005", &[9]),
-        ("code:1006", &[24]),
+        ("code:1006", &[]),
         // Kinds of frames.
-        ("is:error", &[3, 8, 22, 24]),
+        ("is:error", &[3, 8, 22]),
         ("is:violation", &[22]),
         ("is:control", &[5, 6, 8, 9]),
         ("is:fragment", &[20, 21]),
@@ -222,13 +225,42 @@ fn cl_in7_a_filter_takes_what_it_says() {
         ("(yes or world) not is:error", &[2]),
         ("yes || bye", &[3, 8]),
         ("-(from:client or from:server)", &[]),
-        ("!is:control --is:error", &[3, 22, 24]),
+        ("!is:control --is:error", &[3, 22]),
         ("not(is:error) opcode:close", &[9]),
     ] {
         let query = Query::parse(text).unwrap_or_else(|error| panic!("{text}: {error}"));
         let mut expected = expected.to_vec();
         expected.sort_unstable();
         assert_eq!(recording.found(&query), expected, "{text}");
+    }
+}
+
+#[test]
+fn cl_in7_the_beginning_and_the_end_of_a_connection_are_filtered_like_frames() {
+    let file = r#"{"kind":"open","connection":1,"time":1,"url":"ws://h/a","method":"GET","status":401}
+        {"kind":"end","connection":1,"time":1,"code":1006}
+        {"kind":"open","connection":2,"time":2,"url":"ws://h/b","method":"GET","status":101}
+        {"kind":"text","connection":2,"time":3,"from":"client","number":1,"data":"hello"}
+        {"kind":"end","connection":2,"time":4,"code":1006}
+        {"kind":"open","connection":3,"time":5,"url":"ws://h/c","method":"GET","status":101}
+        {"kind":"end","connection":3,"time":5,"code":1006}
+        {"kind":"open","connection":4,"time":6,"url":"ws://h/d","method":"GET","status":101}
+        {"kind":"end","connection":4,"time":7,"code":1000,"by":"client","clean":true}"#;
+    let recorder = Recorder::new(RecorderOptions::default());
+    recorder.load(read_entries(file).expect("a recording"));
+    for (filter, expected) in [
+        ("is:error", "1 open, 1 end, 2 end, 3 end"),
+        ("is:error -is:heartbeat -path:/a", "2 end, 3 end"),
+        ("is:error connection:3", "3 end"),
+        ("is:error time:>1s", "2 end"),
+        ("is:error from:client", ""),
+        ("-is:error", "2 open, 2 text, 3 open, 4 open, 4 end"),
+        ("code:1006", "2 end, 3 end"),
+        ("hello or size:<9 or $.a", "2 text"),
+    ] {
+        let rows = Watcher::new(&recorder, filter.parse().expect("a filter"), None).take(100);
+        let found: Vec<_> = rows.iter().map(|row| format!("{} {}", row.connection, row.kind)).collect();
+        assert_eq!(found.join(", "), expected, "{filter}");
     }
 }
 
@@ -253,7 +285,7 @@ fn recoveries_and_positions_are_found() {
             let (from, text) = said[*index];
             let frame = frame(1, from, 1, text.as_bytes());
             let decoded = decode(Some(Protocol::Phoenix), from, frame.message.as_ref().expect("one frame"));
-            query.matches(&Candidate { connection: &recording.connections[0], frame: &frame, decoded: &&decoded })
+            query.matches(&Candidate::of_frame(&recording.connections[0], &frame, &&decoded))
         };
         assert_eq!((0..said.len()).filter(is_found).collect::<Vec<_>>(), expected, "{text}");
     }
@@ -323,7 +355,7 @@ fn cl_in7_only_a_filter_that_looks_inside_has_it_decoded() {
                 decoded.clone()
             });
             let decoded: &dyn Deref<Target = Decoded> = &decoded;
-            let _ = query.matches(&Candidate { connection: &recording.connections[0], frame, decoded });
+            let _ = query.matches(&Candidate::of_frame(&recording.connections[0], frame, decoded));
         }
         count.get()
     };
@@ -338,7 +370,7 @@ fn cl_in7_a_hundred_thousand_rows_under_load() {
     let query = Query::parse("topic:room:* from:server -is:error or bye").expect("a filter");
     let found = (0..100_000).filter(|row| {
         let (frame, decoded) = &frames[row % 10];
-        query.matches(&Candidate { connection: &connections[0], frame, decoded: &decoded })
+        query.matches(&Candidate::of_frame(&connections[0], frame, &decoded))
     });
     assert_eq!(found.count(), 20_000);
 }

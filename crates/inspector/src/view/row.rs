@@ -4,7 +4,7 @@ use serde::Serialize;
 use wingbeat_websocket::Opcode;
 
 use crate::decode::Decoded;
-use crate::problem::{is_error, is_normal_code};
+use crate::problem::{is_bad_end, is_bad_handshake, is_error};
 use crate::record::{Connection, End, Frame, Origin, Side, Timestamp};
 
 /// The longest preview, in characters.
@@ -128,7 +128,7 @@ impl Row {
             kind: "open",
             at: connection.opened_at.seconds(),
             preview,
-            is_error: handshake.refusal().is_some() || !handshake.faults.is_empty(),
+            is_error: is_bad_handshake(handshake),
             ..Self::default()
         }
     }
@@ -149,7 +149,7 @@ impl Row {
             kind: "end",
             at: end.at.seconds(),
             preview,
-            is_error: end.is_unclean() || !is_normal_code(end.code),
+            is_error: is_bad_end(end),
             ..Self::default()
         }
     }

@@ -9,7 +9,7 @@ use wingbeat_websocket::Opcode;
 
 use super::{Row, meaning};
 use crate::decode::{Decoded, Latencies, Protocol};
-use crate::query::{Candidate, Query};
+use crate::query::{Candidate, Query, Subject};
 use crate::record::{Connection, Entry, Frame, Timestamp};
 use crate::recorder::{Follower, Recorder};
 
@@ -33,6 +33,11 @@ struct WatchedConnection {
 }
 
 impl WatchedConnection {
+    /// Whether `query` matches the beginning or the end of the connection.
+    fn matches(&self, query: &Query, subject: Subject<'_>) -> bool {
+        query.matches(&Candidate { connection: &self.connection, subject, decoded: &&Decoded::default() })
+    }
+
     /// The frame as filters see it. The last frame stands for its message, so it gets RSV1 from the first one, which
     /// alone has that bit if the message is compressed (RFC 7692 §6).
     fn filtered<'f>(&mut self, frame: &'f Frame) -> Cow<'f, Frame> {
@@ -111,16 +116,16 @@ impl Watcher {
         let id = entry.connection();
         let at = entry.at();
         let is_wanted = self.only.is_none_or(|only| only == id);
-        let takes_everything = self.query.takes_everything();
         let watched = self.connections.get_mut(&id)?;
         let has_ended = matches!(entry, Entry::End { .. });
         let row = match entry {
             Entry::Frame(frame) => row_of_frame(watched, &mut self.latencies, &self.query, is_wanted, &frame),
-            Entry::Open(connection) if takes_everything => Some(Row::of_open(&connection)),
-            // Show this violation whatever the filter is: filters check frames, and this violation belongs to no frame.
+            Entry::Open(opened) => watched.matches(&self.query, Subject::Open).then(|| Row::of_open(&opened)),
+            // Show this violation whatever the filter is, because it belongs to no frame that the filter could check.
             Entry::Violation { from, what, .. } => Some(Row::of_violation(id, at, from, what)),
-            Entry::End { end, .. } if takes_everything => Some(Row::of_end(&watched.connection, &end)),
-            Entry::Open(_) | Entry::End { .. } => None,
+            Entry::End { end, .. } => {
+                watched.matches(&self.query, Subject::End(&end)).then(|| Row::of_end(&watched.connection, &end))
+            }
         };
         let since_previous = at.since(watched.previous).as_secs_f64();
         let since_open = at.since(watched.connection.opened_at).as_secs_f64();
@@ -155,7 +160,7 @@ fn row_of_frame(
     // Latencies need all requests, even if they do not match the filter.
     let latency = latencies.observe(frame, Some(&decoded));
     let filtered = watched.filtered(frame);
-    let candidate = Candidate { connection: &watched.connection, frame: &filtered, decoded: &decoded };
+    let candidate = Candidate::of_frame(&watched.connection, &filtered, &decoded);
     if !is_wanted || !query.matches(&candidate) {
         return None;
     }
