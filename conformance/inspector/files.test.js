@@ -46,6 +46,18 @@ test("a_browsers_har_has_no_invented_header", async (t) => {
   assert.deepEqual(onlooker.faults, []);
 });
 
+test("an_error_in_a_browsers_har_is_the_cause_of_the_end_and_no_violation", async (t) => {
+  const app = await App.start(t);
+  const onlooker = await look(t, app.inspector(app.app, "?filter=is:error"));
+  await upload(onlooker, CHROMIUM_HAR);
+  const line = onlooker.lines("the browser reported an error: Invalid frame header");
+  await line.click();
+  assert.deepEqual(await line.locator(".from, .kind, .tag").allTextContents(), ["", "end", ""]);
+  await onlooker.page.locator("#detail").getByText("Invalid frame header").waitFor();
+  await onlooker.counts("1 line");
+  await onlooker.screenshot("browser-error-wide");
+});
+
 test("a_file_larger_than_any_message_is_imported_and_one_over_the_limit_is_rejected", async (t) => {
   const folder = await mkdtemp(join(tmpdir(), "inspector-"));
   t.after(() => rm(folder, { recursive: true }));

@@ -224,8 +224,7 @@ fn cl_in10_events_of_a_browser_are_read() {
             r#"{"kind":"open","connection":1,"time":1772442901.25,"url":"ws://localhost:4000/socket/websocket?vsn=2.0.0","method":"GET","request":[["Host","localhost:4000"]],"status":101,"response":[["upgrade","websocket"]],"lacks_headers":true}"#,
             r#"{"kind":"text","connection":1,"time":1772442901.75,"from":"client","data":"hello","number":1,"header":false}"#,
             r#"{"kind":"binary","connection":1,"time":1772442902.0,"from":"server","number":2,"header":false,"base64":"AAEC/w=="}"#,
-            r#"{"kind":"violation","connection":1,"time":1772442902.25,"from":"server","what":"Invalid frame header"}"#,
-            r#"{"kind":"end","connection":1,"time":1772442902.5,"code":1005,"clean":false,"cause":"the browser does not tell the code"}"#,
+            r#"{"kind":"end","connection":1,"time":1772442902.5,"code":1006,"clean":false,"cause":"the browser reported an error: Invalid frame header"}"#,
         ]
     );
 }

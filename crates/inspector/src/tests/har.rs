@@ -5,7 +5,7 @@
 use crate::tests::read_entries;
 use crate::{
     format::{ReadError, har},
-    record::{Connection, Entry, Frame, Side, Timestamp},
+    record::{Connection, End, Entry, Frame, Side, Timestamp},
 };
 use serde_json::{Value, json};
 use wingbeat_websocket::MessageKind;
@@ -173,16 +173,29 @@ fn cl_har8_the_client_sends_and_the_server_is_received() {
     for (name, from) in [("send", Side::Client), ("receive", Side::Server)] {
         assert_eq!(message(json!({ "type": name })).expect("a message").1[0].from, from);
     }
-    let (_, frames, others) =
-        message(json!({ "type": "error", "time": 1, "data": "Invalid frame header" })).expect("an error");
-    let what = "Invalid frame header".to_owned();
-    let error = Entry::Violation { connection: 1, at: Timestamp::from_micros(1_000_000), from: Side::Server, what };
-    assert_eq!((frames, others), (Vec::new(), vec![error]));
     let wrong = message(json!({ "type": "sing" })).expect_err("no message").to_string();
     assert_eq!(
         wrong,
         "expected a HAR: WebSocket 1: message 1: expected `send`, `receive` or `error` as the type, found `sing`"
     );
+}
+
+#[test]
+fn cl_har8_an_error_of_the_browser_is_the_cause_of_the_end_and_blames_no_side() {
+    let error = |time: u64, text: &str| json!({ "type": "error", "time": time, "data": text });
+    let said = json!({ "type": "send", "time": 3, "data": "a" });
+    let reported = "the browser reported an error";
+    for (messages, close, second, code, cause) in [
+        (json!([said, error(4, "lost")]), Value::Null, 4, 1006, format!("{reported}: lost")),
+        (json!([error(1, "a"), said, error(2, "")]), Value::Null, 3, 1006, format!("{reported}: a; {reported}")),
+        (json!([said, error(4, "a")]), json!({ "time": 5, "code": 1005 }), 5, 1006, format!("{reported}: a")),
+        (json!([said, error(4, "a")]), json!({ "time": 5, "code": 1009 }), 5, 1009, format!("{reported}: a")),
+    ] {
+        let (_, frames, others) = read(json!({ "_webSocketMessages": messages, "_webSocketClose": close })).unwrap();
+        let end = End { at: Timestamp::from_micros(second * 1_000_000), code, cause: Some(cause), ..End::default() };
+        assert_eq!(others, [Entry::End { connection: 1, end }], "{messages}");
+        assert_eq!(frames.iter().map(|frame| frame.number).collect::<Vec<_>>(), [1], "{messages}");
+    }
 }
 
 #[test]

@@ -97,15 +97,14 @@ impl<'m> HarMessage<'m> {
         self.direction == "error" || self.opcode.is_some_and(|opcode| opcode < 0.0)
     }
 
-    /// Converts the item to an entry. Fails if its data is inconsistent.
+    /// The text of an error.
+    pub(super) fn text(&self) -> &str {
+        self.data.as_deref().unwrap_or_default()
+    }
+
+    /// Converts an item that is no error to an entry. Fails if its data is inconsistent.
     pub(super) fn entry(self, connection: u64, number: u64, at: Timestamp) -> Result<Entry, String> {
-        let is_error = self.is_error();
         let data = self.data.unwrap_or_default();
-        if is_error {
-            // An error item does not name a side. A browser only reports protocol errors of the server, so blame the
-            // server.
-            return Ok(Entry::Violation { connection, at, from: Side::Server, what: data.into_owned() });
-        }
         let from = match &*self.direction {
             "send" => Side::Client,
             "receive" => Side::Server,

@@ -18,7 +18,7 @@
 //! names for other contents, so the reader ignores a field of this table if it has another shape.
 //!
 //! Files from other programs may lack these fields. In them, a message with an opcode from 8 to 10 is a control frame,
-//! one with opcode -1 or type `error` is a violation of the protocol, numbers may be texts, times may be in any order,
+//! one with opcode -1 or type `error` tells why the connection ended, numbers may be texts, times may be in any order,
 //! `https://` means `wss://`, and an entry without messages is only a handshake. The frame headers are then unknown.
 //! Entries that are not WebSockets are ignored.
 //!

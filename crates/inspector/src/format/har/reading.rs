@@ -15,7 +15,7 @@ use crate::{
         date, headers, ndjson,
         objects::{JsonScanError, LocatedJson, Objects, leniently},
     },
-    record::{Entry, Handshake, Timestamp},
+    record::{End, Entry, Handshake, Timestamp},
 };
 
 #[derive(Deserialize)]
@@ -186,6 +186,8 @@ impl HarEntry {
         let first = messages.iter().filter_map(|message| message.time).reduce(f64::min);
         let opened_at = self.started.as_deref().and_then(date::read);
         let opened_at = opened_at.or(first.map(Timestamp::of_number)).unwrap_or_default();
+        let (errors, messages): (Vec<_>, Vec<_>) =
+            messages.into_iter().enumerate().partition(|(_, message)| message.is_error());
         let state = self.connection.map(|connection| connection.state).unwrap_or_default();
         let handshake = handshake(self.request, self.response);
         let frames = self.frames.into_iter().flatten();
@@ -198,11 +200,36 @@ impl HarEntry {
         });
         let mut entries = vec![Entry::Open(Box::new(state.connection(id, opened_at, handshake)))];
         entries.append(&mut recorded);
-        if let Some(close) = self.close {
-            entries.push(Entry::End { connection: id, end: close.end() });
+        let mut end = self.close.map(EndJson::end);
+        let last_at = entries.iter().map(Entry::at).fold(opened_at, Timestamp::max);
+        for (_, error) in &errors {
+            end = Some(failed(end, error, last_at));
         }
+        entries.extend(end.map(|end| Entry::End { connection: id, end }));
         Ok(entries)
     }
+}
+
+/// Adds a browser's error to the end of its connection, whose last frame came at `last_at`. The error blames neither
+/// side, because a browser reports a network failure or its own limit in the same way as an invalid frame.
+fn failed(end: Option<End>, error: &HarMessage<'_>, last_at: Timestamp) -> End {
+    let at = error.time.map_or(last_at, Timestamp::of_number).max(last_at);
+    let mut end = match end {
+        Some(end) if end.known_code().is_some() => end,
+        // After an error, a browser drops the connection and reports 1006 to the page.
+        end => End { at: end.map_or(at, |end| end.at), code: 1006, ..End::default() },
+    };
+    end.at = end.at.max(at);
+    let cause = end.cause.get_or_insert_default();
+    if !cause.is_empty() {
+        cause.push_str("; ");
+    }
+    cause.push_str("the browser reported an error");
+    if !error.text().is_empty() {
+        cause.push_str(": ");
+        cause.push_str(error.text());
+    }
+    end
 }
 
 fn handshake(request: HarRequest, response: HarResponse) -> Handshake {
@@ -229,20 +256,21 @@ fn last_number(entries: &[Entry]) -> u64 {
     numbers.max().unwrap_or(0)
 }
 
-/// Converts `messages` to entries of the recording, ordered by time. Frames without a number are numbered after the
-/// highest known number, which is at least `last`.
-fn numbered(id: u64, opened_at: Timestamp, messages: Vec<HarMessage<'_>>, last: u64) -> Result<Vec<Entry>, String> {
+/// Converts `messages`, each with its index in the file, to entries that are ordered by time. Frames without a number
+/// are numbered after the highest known number, which is at least `last`.
+fn numbered(
+    id: u64,
+    opened_at: Timestamp,
+    mut messages: Vec<(usize, HarMessage<'_>)>,
+    last: u64,
+) -> Result<Vec<Entry>, String> {
     let at = |message: &HarMessage<'_>| message.time.map_or(opened_at, Timestamp::of_number);
-    let mut last = messages.iter().filter_map(HarMessage::number).fold(last, u64::max);
-    let mut messages: Vec<_> = messages.into_iter().enumerate().collect();
+    let mut last = messages.iter().filter_map(|(_, message)| message.number()).fold(last, u64::max);
     messages.sort_by_key(|(_, message)| at(message));
     let entries = messages.into_iter().map(|(index, message)| {
         let at = at(&message);
         let number = message.number().unwrap_or_else(|| {
-            // An error is no frame, so it uses up no number.
-            if !message.is_error() {
-                last = last.saturating_add(1);
-            }
+            last = last.saturating_add(1);
             last
         });
         message.entry(id, number, at).map_err(|what| format!("message {}: {what}", index + 1))
