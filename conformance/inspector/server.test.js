@@ -1,6 +1,7 @@
 // Tests the page with a real server: an app with its own inspector, and the same app through a proxy.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 
@@ -203,4 +204,54 @@ test("cl_in10_who_has_no_token_sees_nothing", async (t) => {
   assert.doesNotMatch(other.page.url(), /sesame/, "it does not stay in the address");
   await other.page.reload();
   await other.lines("phx_join").waitFor();
+});
+
+test("escape_does_not_dismiss_the_question_for_the_token", async (t) => {
+  const app = await App.start(t, "--token", "open sesame");
+  const page = await (await browser.newContext({ viewport: WIDE })).newPage();
+  await page.goto(`http://${app.app}/inspector`);
+  const token = page.getByRole("textbox", { name: "Token" });
+  for (const typed of ["wrong", "open sesame"]) {
+    await page.locator("#state", { hasText: "Needs a token" }).waitFor();
+    await token.fill(typed);
+    for (let presses = 0; presses < 3; presses += 1) {
+      await page.keyboard.press("Escape");
+      await token.waitFor();
+    }
+    assert.equal(await token.inputValue(), typed);
+    assert.equal(await page.locator("#state").textContent(), "Needs a token");
+    await page.getByRole("button", { name: "Open the inspector" }).click();
+  }
+  await page.locator("#state", { hasText: "Connected" }).waitFor();
+  assert.equal(await token.isVisible(), false);
+});
+
+test("is_error_finds_refused_and_lost_connections_and_exports_them", async (t) => {
+  const app = await App.start(t);
+  const filter = "?filter=is:error";
+  const watching = [await look(app.inspector(app.app, filter)), await look(app.inspector(app.page, filter))];
+  await assert.rejects(RawClient.open(app.proxy, "/socket/websocket?vsn=2.0.0"), /HTTP\/1.1 40[13]/);
+  const carl = await RawClient.open(app.proxy, "/socket/websocket?vsn=2.0.0&user=carl");
+  carl.frame(0x81, '[null,"1","phoenix","heartbeat",{}]');
+  await once(carl.socket, "data");
+  carl.socket.destroy();
+
+  for (const onlooker of watching) {
+    const { page } = onlooker;
+    for (const when of ["live", "afterward"]) {
+      await onlooker.lines("lost without a Close").waitFor();
+      await onlooker.lines(/refused with 40[13]/).waitFor();
+      assert.deepEqual(await page.locator("#lines .kind").allTextContents(), ["open", "end", "end"], when);
+      await page.reload();
+    }
+    await onlooker.counts("3 lines");
+    await onlooker.screenshot("errors-wide");
+    await page.getByRole("button", { name: "Files…" }).click();
+    await page.getByRole("radio", { name: "JSON lines" }).check();
+    const download = page.waitForEvent("download");
+    await page.getByRole("button", { name: "Export" }).click();
+    const lines = (await readFile(await (await download).path(), "utf8")).trim().split("\n");
+    const kinds = lines.map((line) => JSON.parse(line).kind);
+    assert.deepEqual(kinds, ["open", "end", "open", "end"]);
+  }
 });

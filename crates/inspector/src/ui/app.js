@@ -24,11 +24,11 @@ import { Topics } from "./topics.js";
 
 /** How long a notice is visible. */
 const NOTICE_MS = 6000;
-const STATES = { connecting: "Connecting", open: "Connected", lost: "Reconnecting" };
+const STATES = { connecting: "Connecting", open: "Connected", lost: "Reconnecting", refused: "Needs a token" };
 
 const address = new Address();
 const { view } = address;
-/** @type {Link | null} */
+/** `null` while the page waits for a token. @type {Link | null} */
 let link = null;
 /** Whether the page shows a file, which gets no new frames. */
 let isOver = false;
@@ -118,7 +118,8 @@ const polls = {
   }),
 };
 
-const tabs = new Tabs(find("tabs"), (name) => {
+const tabs = new Tabs(find("tabs"), (name, isAsked) => {
+  if (isAsked) showSide(false);
   for (const panel of document.querySelectorAll("[data-panel]")) {
     if (panel instanceof HTMLElement) panel.hidden = panel.dataset.panel !== name;
   }
@@ -134,7 +135,12 @@ const tabs = new Tabs(find("tabs"), (name) => {
 
 /** @param {string | null} token */
 function connect(token) {
-  link = new Link(token, { joined: handleJoined, lost: () => showState("lost"), refused: askForToken });
+  showState("connecting");
+  link = new Link(token, { joined: handleJoined, lost: handleLost, refused: askForToken });
+}
+
+function handleLost() {
+  if (link) showState("lost");
 }
 
 /** @param {Welcome} welcome */
@@ -150,7 +156,7 @@ function handleJoined(welcome) {
   find("tab-faults").hidden = !welcome.can.faults;
   drawKeys(welcome.keys);
   showState("open");
-  tabs.choose(view.tab);
+  tabs.choose(view.tab, false);
   frames.restart();
   polls.sockets.start();
   if (welcome.can.faults) polls.held.start();
@@ -167,6 +173,8 @@ function showState(state) {
 
 /** Asks the user for the access token. Called if the page has none or a wrong one. */
 function askForToken() {
+  link = null;
+  showState("refused");
   /** @type {HTMLDialogElement} */
   const dialog = find("door");
   find("door-error").textContent = findToken() === null ? "" : "The inspector does not accept this token.";
@@ -178,7 +186,10 @@ find("door").addEventListener("submit", (event) => {
   keepToken(token);
   connect(token);
 });
-find("door").addEventListener("cancel", (event) => event.preventDefault());
+// The page is useless without a token, and a browser lets a page cancel only the first Escape.
+find("door").addEventListener("close", () => {
+  if (!link) askForToken();
+});
 
 // The following code shows the frames of the connection that the user has chosen in the list of sockets.
 

@@ -6,7 +6,7 @@ export class Tabs {
 
   /**
    * @param {HTMLElement} list of buttons with the role `tab` and a `data-name`
-   * @param {(name: string) => void} changed
+   * @param {(name: string, isAsked: boolean) => void} changed
    */
   constructor(list, changed) {
     this.#list = list;
@@ -25,14 +25,18 @@ export class Tabs {
       .map((tab) => /** @type {HTMLElement} */ (tab));
   }
 
-  /** Chooses a tab, or the first one if the name is unknown. @param {string} name */
-  choose(name) {
+  /**
+   * Chooses a tab, or the first one if the name is unknown.
+   * @param {string} name
+   * @param {boolean} [isAsked] whether the user asked for it
+   */
+  choose(name, isAsked = true) {
     const chosen = this.#tabs.find((tab) => tab.dataset.name === name) ?? this.#tabs[0];
     for (const tab of this.#tabs) {
       tab.setAttribute("aria-selected", `${tab === chosen}`);
       tab.tabIndex = tab === chosen ? 0 : -1;
     }
-    if (chosen) this.#changed(chosen.dataset.name ?? "");
+    if (chosen) this.#changed(chosen.dataset.name ?? "", isAsked);
   }
 
   /** @param {KeyboardEvent} event */

@@ -49,7 +49,7 @@ fn is_readable(piece: &str) -> bool {
 
 fn describe_close(payload: &[u8]) -> String {
     let Some(code) = payload.first_chunk().map(|code| u16::from_be_bytes(*code)) else {
-        return "no code".to_owned();
+        return "without a code".to_owned();
     };
     match String::from_utf8_lossy(&payload[2..]) {
         reason if reason.is_empty() => code_with_name(code),
