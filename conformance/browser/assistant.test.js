@@ -82,6 +82,9 @@ async function ask(tab) {
 /** Returns the text and the state of each unsent call. @param {Character} tab */
 const unsent = ({ page }) => page.locator("#unsent p").allTextContents();
 
+/** Returns the line below each answer. @param {Character} tab */
+const notes = ({ log }) => log.locator(".note").allTextContents();
+
 /** Returns how often an action has run. @param {string} file */
 const actions = (file) => Number(sql(file, "SELECT count(*) FROM actions"));
 
@@ -94,6 +97,7 @@ async function startBehindRelay(t) {
 }
 
 const ASKED = ["Delete my drafts", "I have found 3 drafts. Deleting them cannot be undone."];
+const WITHDRAWN = "Delete 3 drafts? Your next message withdrew this question. Nothing was done.";
 const CLOSED = "this question is no longer open";
 
 // This question waits while the other tests run. The last test answers it.
@@ -197,6 +201,91 @@ test("no message approves an action, and any message withdraws the question", as
   assert.equal(actions(file), 0);
 });
 
+test("a withdrawn question shows its outcome in every tab, even after a late Yes or a restart", async (t) => {
+  const { file, server, relay, tab } = await startBehindRelay(t);
+  const other = await open(server, "#guest:1", { viewport: NARROW });
+  await ask(tab);
+  relay.stall();
+  await button(tab, "Yes").click();
+  await other.say("Wait");
+  await reaches(other, 1, "done");
+  relay.restore();
+  await button(tab, "Discard").waitFor();
+  await reaches(tab, 1, "done");
+  assert.deepEqual(await unsent(tab), ["Delete 3 drafts? Yes", `Not sent: ${CLOSED}.`]);
+  for (const one of [tab, other]) assert.deepEqual(await notes(one), [WITHDRAWN, ""]);
+  await Promise.all([tab.screenshot("assistant-withdrawn-wide"), other.screenshot("assistant-withdrawn-narrow")]);
+  assert.deepEqual(await violations(other), []);
+  await server.stop("SIGKILL");
+  await server.start();
+  assert.deepEqual(await notes(await open(server)), [WITHDRAWN, ""]);
+  assert.equal(actions(file), 0);
+});
+
+test("a question without buttons says why, whether the next message is earlier than the question or still unsent", async (t) => {
+  const { relay, tab } = await startBehindRelay(t);
+  relay.stall();
+  for (const prompt of ["Delete my drafts", "Email the report"]) await tab.say(prompt);
+  relay.restore();
+  await reaches(tab, 1, "question");
+  assert.deepEqual(await notes(tab), [WITHDRAWN, "Send 12 emails?"]);
+  relay.silence("down");
+  await tab.say("Wait");
+  assert.deepEqual(await notes(tab), [WITHDRAWN, "Send 12 emails? Your reply is on its way."]);
+  assert.equal(await button(tab, "Yes").count(), 0);
+  await tab.screenshot("assistant-replying-wide");
+  relay.restore();
+  await reaches(tab, 1, "withdrawn");
+});
+
+test("a question that a tab shows survives kill -9, and takes a Yes that was pressed during the outage", async (t) => {
+  const { file, server, tab } = await startBehindRelay(t);
+  const other = await open(server);
+  await ask(tab);
+  await server.stop("SIGKILL");
+  await button(tab, "Yes").click();
+  await server.start();
+  await tab.connected();
+  await tab.page.locator("#unsent").getByText("Sending…").waitFor({ state: "detached" });
+  assert.deepEqual(await unsent(tab), []);
+  for (const one of [tab, other]) await reaches(one, 0, "acted");
+  assert.equal(actions(file), 1);
+});
+
+/** For each status whose save fails, the statuses that a tab shows until then. */
+const UNSAVED = { working: [], question: ["working"], approved: ["question"], acted: ["approved"] };
+
+for (const [status, before] of Object.entries(UNSAVED)) {
+  test(`no tab shows a turn as ${status} before that is saved`, async (t) => {
+    const { file, server, tab } = await startBehindRelay(t);
+    const other = await open(server);
+    const repair = breakWrites(file, `UPDATE OF turns ON conversations WHEN NEW.turns LIKE '%"${status}"%'`);
+    const needsYes = ["approved", "acted"].includes(status);
+    await tab.say("Delete my drafts");
+    if (needsYes) await button(tab, "Yes").click();
+    await server.untilPrints(/disk full/);
+    await server.stop("SIGKILL");
+    // The page has handled all broadcasts by the time that it notices the end of its connection.
+    await other.lost();
+    assert.deepEqual((await shown(other)).map(([, , status]) => status), before);
+    repair();
+    await server.start();
+    if (!needsYes) await button(tab, "Yes").click();
+    for (const one of [tab, other]) await reaches(one, 0, "acted");
+    assert.equal(await button(tab, "Discard").count(), 0);
+    assert.equal(actions(file), 1);
+  });
+}
+
+test("a question whose save has failed appears when the database works again", async (t) => {
+  const { file, server, tab } = await startBehindRelay(t);
+  const repair = breakWrites(file, `UPDATE OF turns ON conversations WHEN NEW.turns LIKE '%"question"%'`);
+  await tab.say("Delete my drafts");
+  await server.untilPrints(/disk full/);
+  repair();
+  await reaches(tab, 0, "question");
+});
+
 /** Each moment of an approved action at which a node can die: the writes that fail until then, and the actions so far. */
 const MOMENTS = {
   "before the approval is saved": { fails: "UPDATE OF turns ON conversations", saved: "question", done: 0 },
@@ -209,7 +298,6 @@ for (const [moment, { fails, saved, done }] of Object.entries(MOMENTS)) {
     const { file, server, tab } = await startBehindRelay(t);
     const savedStatus = () => sql(file, "SELECT json_extract(turns, '$[0].status.kind') FROM conversations");
     await ask(tab);
-    await eventually("the question is saved", () => savedStatus() === "question");
     const repair = breakWrites(file, fails);
     await button(tab, "Yes").click();
     await server.untilPrints(/disk full/);
@@ -243,14 +331,14 @@ test("a database with streamed answers opens whole, and only its last question i
   const file = newFile();
   const question = { kind: "question", text: "Delete 3 drafts?", choices: ["Yes", "No"] };
   const turns = [
-    [...ASKED, question, "question"],
+    [...ASKED, question, "answered"],
     ["Yes", "I have deleted the 3 drafts.", { kind: "done" }, "done"],
     ["Count to 9", "1 2 ", { kind: "stopped" }, "interrupted"],
     ["Count to 8", "1 ", { kind: "interrupted" }, "interrupted"],
     ["Fail", "This answer starts well, but", { kind: "failed", reason: "the model is overloaded" }, "failed"],
     [...ASKED, question, "question"],
   ];
-  const killed = [[...ASKED, question, "question"], ["Yes", "I have ", { kind: "streaming" }, "interrupted"]];
+  const killed = [[...ASKED, question, "answered"], ["Yes", "I have ", { kind: "streaming" }, "interrupted"]];
   sql(file, "CREATE TABLE conversations (topic TEXT PRIMARY KEY, generation INTEGER NOT NULL, turns TEXT NOT NULL) STRICT");
   for (const [id, rows] of [turns, killed].entries()) {
     const json = JSON.stringify(rows.map(([prompt, answer, status]) => ({ prompt, answer, status })));

@@ -17,6 +17,8 @@ mod store;
 mod turn;
 mod user;
 
+use std::time::Duration;
+
 use axum::Router;
 use axum::http::header;
 use axum::routing::get;
@@ -40,8 +42,10 @@ const PAGE: [(&str, &str, &str); 4] = [
 ];
 
 fn endpoint(config: Config, store: Store) -> Endpoint<Store> {
+    // Tabs see a change only once it's saved, so the room saves without a delay.
+    let options = RoomOptions::new().with_save_after(Duration::ZERO).with_save_before_reply(true);
     let endpoint = Endpoint::new(config).with_state(store);
-    endpoint.with_room::<Conversation>(TOPICS, RoomOptions::new()).socket::<User>("/socket")
+    endpoint.with_room::<Conversation>(TOPICS, options).socket::<User>("/socket")
 }
 
 fn router() -> Router {

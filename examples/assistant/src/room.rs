@@ -1,7 +1,10 @@
 //! A conversation, which exists once in the cluster and owns the task that works on it.
 //!
 //! A call only records what the user wants. The work starts once that is saved, so it belongs to no tab, and `load`
-//! can pick it up again after a crash.
+//! can pick it up again after a crash. Broadcasts wait for the save too, so a crash takes back nothing that a tab shows.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use wingbeat::prelude::*;
@@ -10,6 +13,9 @@ use wingbeat::rooms::{Member, Room, RoomContext, RoomError};
 use crate::model;
 use crate::store::Store;
 use crate::turn::{Status, Turn, check_space};
+
+/// How long the room waits before it retries an action that has failed.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// A page repeats a call until it gets a reply, so a repeated call must succeed and change nothing.
 #[derive(Serialize, Deserialize)]
@@ -29,6 +35,8 @@ pub(crate) enum Call {
 
 pub(crate) struct Conversation {
     turns: Vec<Turn>,
+    /// The indexes of the turns that have changed since the last save.
+    unsaved: BTreeSet<usize>,
     has_task: bool,
 }
 
@@ -37,7 +45,8 @@ impl Room for Conversation {
     type In = Call;
 
     async fn load(topic: &Topic, cx: &mut RoomContext<Self>) -> Result<Self, RoomError> {
-        let mut conversation = Self { turns: cx.state().load(topic, cx.generation()).await?, has_task: false };
+        let turns = cx.state().load(topic, cx.generation()).await?;
+        let mut conversation = Self { turns, unsaved: BTreeSet::new(), has_task: false };
         conversation.start_saved_work(cx);
         Ok(conversation)
     }
@@ -46,38 +55,41 @@ impl Room for Conversation {
         json!({ "turns": self.turns })
     }
 
-    async fn handle_call(&mut self, call: Call, _: Option<&Member>, cx: &mut RoomContext<Self>) -> Outcome {
+    async fn handle_call(&mut self, call: Call, _: Option<&Member>, _: &mut RoomContext<Self>) -> Outcome {
         let result = match call {
-            Call::Send { id, prompt } => self.send(id, prompt, cx),
-            Call::Decide { index, question, is_approved } => self.decide(index, question, is_approved, cx),
+            Call::Send { id, prompt } => self.send(id, prompt),
+            Call::Decide { index, question, is_approved } => self.decide(index, question, is_approved),
         };
         result.map_or_else(Outcome::reason, |()| Outcome::ok(json!({})))
     }
 
     async fn save(&mut self, cx: &mut RoomContext<Self>) -> Result<(), RoomError> {
         cx.state().save(cx.topic(), cx.generation(), &self.turns).await?;
+        for index in std::mem::take(&mut self.unsaved) {
+            cx.broadcast("turn", json!({ "index": index, "turn": self.turns[index] }));
+        }
         self.start_saved_work(cx);
         Ok(())
     }
 }
 
 impl Conversation {
-    fn send(&mut self, id: String, prompt: String, cx: &mut RoomContext<Self>) -> Result<(), String> {
+    fn send(&mut self, id: String, prompt: String) -> Result<(), String> {
         if self.turns.iter().any(|turn| turn.id.as_ref() == Some(&id)) {
             return Ok(());
         }
         check_space(&self.turns, &id, &prompt)?;
         self.turns.push(Turn { id: Some(id), prompt, answer: String::new(), status: Status::Working });
-        self.announce(self.turns.len() - 1, cx);
+        self.unsaved.insert(self.turns.len() - 1);
         Ok(())
     }
 
-    fn decide(&mut self, index: usize, text: String, is_yes: bool, cx: &mut RoomContext<Self>) -> Result<(), String> {
+    fn decide(&mut self, index: usize, text: String, is_yes: bool) -> Result<(), String> {
         let is_last = self.turns.len().checked_sub(1) == Some(index);
         match self.turns.get(index).map(|turn| &turn.status) {
             Some(Status::Question { text: asked }) if is_last && *asked == text => {
                 self.turns[index].status = if is_yes { Status::Approved { text } } else { Status::Declined { text } };
-                self.announce(index, cx);
+                self.unsaved.insert(index);
                 Ok(())
             }
             Some(Status::Approved { text: asked } | Status::Acted { text: asked }) if *asked == text => {
@@ -118,21 +130,20 @@ impl Conversation {
                 match store.act_once(key, text.clone()).await {
                     Ok(()) => turn.status = Status::Acted { text },
                     // The turn stays approved, so the next save starts another attempt.
-                    Err(error) => eprintln!("an approved action has failed, and will be retried: {error}"),
+                    Err(error) => {
+                        eprintln!("an approved action has failed, and will be retried: {error}");
+                        tokio::time::sleep(RETRY_DELAY).await;
+                    }
                 }
             } else {
                 model::answer(&earlier, &mut turn).await;
             }
-            room.update(move |this, cx| {
+            room.update(move |this, _| {
                 this.turns[index] = turn;
                 this.has_task = false;
-                this.announce(index, cx);
+                this.unsaved.insert(index);
             })
             .await;
         });
-    }
-
-    fn announce(&self, index: usize, cx: &mut RoomContext<Self>) {
-        cx.broadcast("turn", json!({ "index": index, "turn": self.turns[index] }));
     }
 }

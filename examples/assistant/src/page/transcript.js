@@ -13,6 +13,9 @@ const NOTES = {
   done: "",
   failed: "The answer failed:",
   question: "",
+  replying: "Your reply is on its way.",
+  withdrawn: "Your next message withdrew this question. Nothing was done.",
+  answered: "Your next message answered this question.",
   declined: "You said no.",
   approved: "You said yes. Working…",
   acted: "You said yes. Done.",
@@ -32,23 +35,38 @@ export function say(node, text) {
   if (node.textContent !== text) node.textContent = text;
 }
 
+/**
+ * Returns what has become of a turn. A question is open only while nothing follows it.
+ * @param {Turn} turn
+ * @param {Turn | undefined} next
+ * @param {boolean} isSending whether a call is on its way. It can't be taken back, so the page offers no other choice.
+ * @returns {Status["kind"]}
+ */
+function kindOf({ status }, next, isSending) {
+  if (status.kind !== "question") return status.kind;
+  // In older databases, whose turns have no ID, a message could approve an action.
+  if (next) return next.id === null ? "answered" : "withdrawn";
+  return isSending ? "replying" : "question";
+}
+
 /** @param {Turn[]} turns @param {Queue} queue */
 export function drawTranscript(turns, queue) {
-  // A decision can't be taken back once it's on its way, so the page offers no second one.
-  const isSending = queue.unsent.some(({ status }) => status !== "rejected");
-  drawList(find("#turns"), "#turn", turns, (element, { prompt, answer, status }, index) => {
-    element.dataset.status = status.kind;
+  // A message can be among the turns while the queue still waits for its reply.
+  const unsent = queue.unsent.filter(({ message }) => !turns.some(({ id }) => id === message.id));
+  const isSending = unsent.some(({ status }) => status !== "rejected");
+  drawList(find("#turns"), "#turn", turns, (element, turn, index) => {
+    const { prompt, answer, status } = turn;
+    const kind = kindOf(turn, turns[index + 1], isSending);
+    element.dataset.status = kind;
     say(find(".prompt", element), prompt);
     say(find(".answer", element), answer);
-    say(find(".note", element), [status.text, NOTES[status.kind], status.reason].filter(Boolean).join(" "));
-    find(".choices", element).hidden = status.kind !== "question" || index < turns.length - 1 || isSending;
+    say(find(".note", element), [status.text, NOTES[kind], status.reason].filter(Boolean).join(" "));
+    find(".choices", element).hidden = kind !== "question";
     for (const button of element.querySelectorAll("button")) {
       button.onclick = () => queue.add({ index, question: status.text ?? "", is_approved: button.value === "yes" });
     }
   });
 
-  // A message stays in the queue after its broadcast, because only the reply says that it is saved.
-  const unsent = queue.unsent.filter(({ message }) => !turns.some(({ id }) => id === message.id));
   drawList(find("#unsent"), "#call", unsent, (element, { message, status, error }) => {
     element.dataset.status = status;
     const text = "prompt" in message ? message.prompt : `${message.question} ${message.is_approved ? "Yes" : "No"}`;
