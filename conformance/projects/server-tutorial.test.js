@@ -27,6 +27,7 @@ const BACKENDS = [
   { language: "node", file: "app.mjs", install: "npm install", start: "node app.mjs" },
 ];
 
+const GAP = "You may have missed some notifications.";
 const MARKUP = "<img src=x> & <b>grüße</b> 🐦";
 
 process.env.PATH = [dirname(variable("WINGBEAT_BINARY")), process.env.PATH].join(delimiter);
@@ -64,9 +65,13 @@ async function setUp(t, { language, file, install, start }) {
   return { reader, server, startServer, backend: await startBackend(), startBackend };
 }
 
-/** @param {Tutorial} tutorial @param {string} user */
-async function open({ backend }, user) {
-  const tab = await browser.newPage();
+/**
+ * @param {Tutorial} tutorial
+ * @param {string} user
+ * @param {Pick<import("playwright-core").BrowserContext, "newPage">} [device] by default a new one
+ */
+async function open({ backend }, user, device = browser) {
+  const tab = await device.newPage();
   await tab.goto(`${backend.url}/?user=${user}`);
   return tab;
 }
@@ -83,7 +88,7 @@ const readInbox = (page) => page.locator("#inbox li").allTextContents();
 
 /** Sends a request to `/notify`, and returns its status. @param {Tutorial} tutorial @param {string} user @param {object} body */
 async function post({ backend }, user, body) {
-  const headers = { "Content-Type": "application/json", "X-Fake-User": user };
+  const headers = { "Content-Type": "application/json", "X-Fake-User": user, "X-Fake-Session": "test" };
   return (await fetch(`${backend.url}/notify`, { method: "POST", headers, body: JSON.stringify(body) })).status;
 }
 
@@ -189,7 +194,7 @@ async function changeAccount(tutorial, ann) {
   const bob = await open(tutorial, "bob");
   await shows(ann, "Online: Ann, Bob");
   await bob.getByRole("listitem").first().waitFor();
-  await bob.route("**/token", (route) => route.continue({ headers: { "X-Fake-User": "cleo" } }));
+  await bob.route("**/token", (route) => route.continue({ headers: { "X-Fake-User": "cleo", "X-Fake-Session": "next" } }));
   await revoke(tutorial, "bob");
   await bob.getByRole("alert").getByText("You are not logged in.").waitFor();
   for (const role of /** @type {const} */ (["listitem", "textbox"])) assert.equal(await bob.getByRole(role).count(), 0);
@@ -199,11 +204,13 @@ async function changeAccount(tutorial, ann) {
 
 /** @param {Tutorial} tutorial */
 async function refuseBadRequests(tutorial) {
-  const ann = { "X-Fake-User": "ann" };
+  const ann = { "X-Fake-User": "ann", "X-Fake-Session": "test" };
   const wronglySigned = { "webhook-id": "1", "webhook-timestamp": String(now()), "webhook-signature": "v1,AAAA" };
   const event = { type: "user.offline", data: { id: "ann" } };
   for (const [path, fields, body, expected] of /** @type {const} */ ([
     ["/notify", {}, { id: "1", to: "bob", text: "a" }, 401],
+    ["/token", { "X-Fake-User": "ann" }, {}, 401],
+    ["/logout", {}, {}, 401],
     ["/notify", ann, { id: "1", to: "bob:x", text: "a" }, 422],
     ["/notify", ann, { id: "1", to: "bob", text: ["a"] }, 422],
     ["/notify", ann, { id: "1", to: "bob", text: "a".repeat(501) }, 422],
@@ -272,10 +279,130 @@ async function restart(tutorial, ann) {
   await ann.getByRole("listitem").last().scrollIntoViewIfNeeded();
   tutorial.server = await tutorial.startServer();
   await hasInbox(ann, ["Ann: Delayed", ...before]);
-  const notice = await ann.getByRole("alert").getByText("You may have missed some notifications.").boundingBox();
+  const notice = await ann.getByRole("alert").getByText(GAP).boundingBox();
   assert.ok(notice && notice.y >= 0, "expected that the notice is in view");
   await shows(ann, "Online: Ann");
   assert.equal(tokenRequests, 0);
+}
+
+/** Sends Bob the notifications with these numbers. @param {Tutorial} tutorial @param {number} first @param {number} last */
+async function sendNumbers(tutorial, first, last) {
+  for (let number = first; number <= last; number++) {
+    assert.equal(await post(tutorial, "ann", { id: `number-${number}`, to: "bob", text: `${number}` }), 200);
+  }
+}
+
+/** Returns the lines of these notifications, newest first. @param {number} first @param {number} last */
+const numbers = (first, last) => Array.from({ length: last - first + 1 }, (_, index) => `Ann: ${last - index}`);
+
+/** Bob's history is empty at first. @param {Tutorial} tutorial */
+async function showWholeHistory(tutorial) {
+  await sendNumbers(tutorial, 1, 25);
+  const bob = await open(tutorial, "bob");
+  await hasInbox(bob, numbers(1, 25));
+  await sendNumbers(tutorial, 26, 105);
+  await hasInbox(bob, numbers(1, 105));
+  await bob.reload();
+  await hasInbox(bob, numbers(6, 105));
+  await bob.getByText("Earlier notifications may be missing: only the last 100 are kept").waitFor();
+  assert.equal(await bob.getByText(GAP).isVisible(), false);
+  await bob.close();
+}
+
+/** Keeps Bob's page disconnected during `action`. @param {Tutorial} tutorial @param {Page} bob @param {() => Promise<unknown>} action */
+async function whileOffline(tutorial, bob, action) {
+  await bob.route("**/token", (route) => route.abort());
+  await revoke(tutorial, "bob");
+  await shows(bob, "Connecting…");
+  await action();
+  await bob.unrouteAll();
+  await bob.getByText("Online:").waitFor();
+}
+
+/** Continues after `showWholeHistory`. @param {Tutorial} tutorial */
+async function keepGapNotice(tutorial) {
+  const bob = await open(tutorial, "bob");
+  await hasInbox(bob, numbers(6, 105));
+  await whileOffline(tutorial, bob, () => sendNumbers(tutorial, 106, 210));
+  await hasInbox(bob, [...numbers(111, 210), ...numbers(6, 105)]);
+  await whileOffline(tutorial, bob, () => sendNumbers(tutorial, 211, 211));
+  await hasInbox(bob, [...numbers(111, 211), ...numbers(6, 105)]);
+  await bob.getByRole("alert").getByText(GAP).waitFor();
+  await bob.getByRole("button", { name: "Dismiss" }).click();
+  await bob.getByText(GAP).waitFor({ state: "hidden" });
+  await bob.close();
+}
+
+/** Waits until the page shows only the login, and checks that it has stored nothing. @param {Page} page */
+async function isLoggedOut(page) {
+  await page.getByRole("alert").getByText("You are not logged in.").waitFor();
+  await page.getByRole("link", { name: "Bob" }).waitFor();
+  for (const role of /** @type {const} */ (["listitem", "textbox", "status"])) assert.equal(await page.getByRole(role).count(), 0);
+  assert.deepEqual(await page.evaluate(() => Object.keys(sessionStorage)), []);
+}
+
+/** Opens two tabs of one session, each with an unsent message. @param {Tutorial} tutorial */
+async function openSession(tutorial) {
+  const device = await browser.newContext();
+  await device.route("**/notify", (route) => route.abort());
+  const first = await open(tutorial, "bob", device);
+  const second = await open(tutorial, "bob", device);
+  for (const tab of [first, second]) {
+    await tab.getByText("Online:").waitFor();
+    await say(tab, "Private");
+    await tab.getByText("Sending…").waitFor();
+  }
+  return { device, first, second };
+}
+
+/** @param {Tutorial} tutorial @param {Page} ann */
+async function logOut(tutorial, ann) {
+  const { device, first, second } = await openSession(tutorial);
+  const phone = await open(tutorial, "bob");
+  await phone.getByText("Online:").waitFor();
+  let reconnects = 0;
+  phone.on("websocket", () => reconnects++);
+  const request = first.waitForRequest("**/logout");
+  await first.getByRole("button", { name: "Log out" }).click();
+  for (const tab of [first, second]) await isLoggedOut(tab);
+  const { "x-fake-session": session = "" } = (await request).headers();
+  const headers = { "X-Fake-User": "bob", "X-Fake-Session": session };
+  assert.equal((await fetch(`${tutorial.backend.url}/token`, { method: "POST", headers })).status, 401);
+  await first.reload();
+  await isLoggedOut(first);
+
+  await notify(ann, "bob", "Welcome back");
+  await first.getByRole("link", { name: "Bob" }).click();
+  for (const tab of [phone, first]) await tab.getByText("Welcome back").waitFor();
+  assert.equal(await first.getByText("Private").count(), 0);
+  assert.equal(reconnects, 0);
+  await Promise.all([device.close(), phone.close()]);
+}
+
+/** @param {Tutorial} tutorial */
+async function logOutDuringOutage(tutorial) {
+  const { device, first, second } = await openSession(tutorial);
+  await tutorial.server.stop("SIGTERM");
+  const retry = first.getByRole("button", { name: "Logout incomplete. Try again" });
+  try {
+    await first.getByRole("button", { name: "Log out" }).click();
+    await retry.waitFor();
+  } finally {
+    tutorial.server = await tutorial.startServer();
+  }
+  for (const tab of [first, second]) await tab.getByText("Online:").waitFor();
+  await retry.click();
+  for (const tab of [first, second]) await isLoggedOut(tab);
+  await device.close();
+}
+
+/** @param {Tutorial} tutorial */
+async function openAsStranger(tutorial) {
+  for (const name of ["李", "a%0Ab", ""]) {
+    const page = await open(tutorial, name);
+    await isLoggedOut(page);
+    await page.close();
+  }
 }
 
 /** Ann writes to herself, and reads in two browsers. @param {Tutorial} tutorial @returns {import("../kit/sending.js").Adapter} */
@@ -287,6 +414,7 @@ function adapterFor(tutorial) {
     },
     kill: () => Promise.all([tutorial.backend.stop("SIGKILL"), tutorial.server.stop("SIGKILL")]),
     restart: () => Promise.all([tutorial.startBackend(), tutorial.startServer()]),
+    renewsToken: true,
     field: (page) => page.getByRole("textbox"),
     button: (page) => page.getByRole("button", { name: "Send" }),
     shown: async (page) => (await readInbox(page)).reverse(),
@@ -313,6 +441,11 @@ describe("the tutorial of the standalone server", { concurrency: true }, () => {
       await t.test("the backend broadcasts each ID of a user once, even if attempts overlap", () => repeatId(tutorial));
       await t.test("a rejected message keeps its text, and blocks no other", () => keepRejected(ann));
       await t.test("a crash of the server only delays a message, shows a notice, and costs no token", () => restart(tutorial, ann));
+      await t.test("a page shows the whole history, and says that it may lack earlier notifications", () => showWholeHistory(tutorial));
+      await t.test("the notice of a gap outlasts reconnects, until the user dismisses it", () => keepGapNotice(tutorial));
+      await t.test("a logout ends all tabs of one session, and leaves no unsent text", () => logOut(tutorial, ann));
+      await t.test("a logout that cannot revoke the tokens says so, and can be repeated", () => logOutDuringOutage(tutorial));
+      await t.test("an unknown user sees the login, whatever characters the name has", () => openAsStranger(tutorial));
       await ann.close();
       await checkSending(t, browser, adapterFor(tutorial));
     });
