@@ -34,7 +34,7 @@ function checkTimes(times) {
 }
 
 /**
- * Sends messages and removes Bob during an outage, and repeats the removal afterwards. Returns the messages' times.
+ * Sends messages, removes Bob and logs out during an outage, and repeats both calls afterwards. Returns the messages' times.
  * @param {Chat} chat
  * @param {string} word begins the text of each message
  * @param {() => unknown} begin begins the outage
@@ -46,12 +46,14 @@ async function outlast(chat, word, begin, end) {
   await call(chat, ofAnn, "PUT /teams/1/members/bob");
   await chat.bob.shows("Design", "ann: Earlier");
   const { token } = await call(chat, ofBob, "POST /teams/1/token");
+  const leaving = await logIn(chat, "bob");
 
   await begin();
   let times;
   try {
     times = await sendMessages(chat, ofAnn, word);
     assert.equal((await request(chat, ofAnn, REMOVAL)).status, 500);
+    assert.equal((await request(chat, leaving, "POST /logout")).status, 500);
   } finally {
     await end();
   }
@@ -59,6 +61,7 @@ async function outlast(chat, word, begin, end) {
   await chat.bob.shows("Lunch", `ann: ${word} 0`);
   await chat.ann.team("Lunch").getByText("Sending…").waitFor({ state: "detached" });
   await call(chat, ofAnn, REMOVAL);
+  await call(chat, leaving, "POST /logout");
   await chat.bob.team("Design").waitFor({ state: "detached" });
   const bob = await User.connect(chat.nodes[0], ofBob);
   assert.match((await bob.join("team:1", { token })).reason ?? "joined", /revoked for this topic/);

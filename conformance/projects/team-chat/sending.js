@@ -2,15 +2,25 @@
 
 import assert from "node:assert/strict";
 
+import { Network } from "../../kit/network.js";
 import { holdPort } from "../../kit/port.js";
 import { checkSending } from "../../kit/sending.js";
-import { call, logIn, newMessage, shell } from "./site.js";
+import { eventually } from "../../kit/wait.js";
+import { call, logIn, newMessage, request, shell } from "./site.js";
 import { Tab } from "./tab.js";
 
 /** @typedef {import("playwright-core").Page} Page */
 /** @typedef {import("./site.js").Site & { browser: import("playwright-core").Browser, ofAnn: string }} Chat */
 
 const lunch = (/** @type {Page} */ page) => new Tab(page).team("Lunch");
+
+/** Whether the user sees the middle of this element without scrolling. @param {import("playwright-core").Locator} locator */
+function isInView(locator) {
+  return locator.evaluate((element) => {
+    const { x, y, width, height } = element.getBoundingClientRect();
+    return element.contains(document.elementFromPoint(x + width / 2, y + height / 2));
+  });
+}
 
 /** @param {Page} page @param {string} url @param {string} user */
 async function enter(page, url, user) {
@@ -91,11 +101,7 @@ async function rejectInFullChat(chat) {
   await ann.say("Lunch", text);
   const rejected = lunch(page).getByRole("listitem").last();
   assert.equal(await rejected.textContent(), `${text} (Not sent: it is too long) Discard`);
-  const isInView = await rejected.getByRole("button").evaluate((button) => {
-    const { x, y, width, height } = button.getBoundingClientRect();
-    return document.elementFromPoint(x + width / 2, y + height / 2) === button;
-  });
-  assert.ok(isInView, "expected that the rejection is in view");
+  assert.ok(await isInView(rejected.getByRole("button")), "expected that the rejection is in view");
   await rejected.getByRole("button").click();
   assert.equal(await page.getByText("Not sent").count(), 0);
   await page.close();
@@ -122,12 +128,109 @@ async function removeWriter(chat) {
   await page.close();
 }
 
+/** @param {Chat} chat */
+async function readPastRejections(chat) {
+  const page = await chat.browser.newPage({ viewport: { width: 375, height: 500 } });
+  const ann = await enter(page, chat.url, "ann");
+  await ann.team("Design").getByText("Online:").waitFor();
+  await lunch(page).getByRole("textbox").scrollIntoViewIfNeeded();
+  for (const count of [1, 2, 3]) {
+    await ann.say("Lunch", `${"long ".repeat(100)}!`);
+    await call(chat, chat.ofAnn, "POST /teams/2/messages", newMessage(`After ${count}`));
+    const message = lunch(page).getByText(`After ${count}`);
+    await message.waitFor();
+    assert.ok(await isInView(message), `expected that the new message is in view after ${count} rejections`);
+  }
+  await page.close();
+}
+
+/** Bob's message arrives, but he hears nothing until he has been removed. @param {import("node:test").TestContext} t @param {Chat} chat */
+async function removeAfterLostReply(t, chat) {
+  const network = await Network.start(t);
+  for (const reloads of [false, true]) {
+    await call(chat, chat.ofAnn, "PUT /teams/1/members/bob");
+    const page = await chat.browser.newPage({ proxy: network.settings });
+    const design = (await enter(page, chat.url, "bob")).team("Design");
+    await design.getByText("Online:").waitFor();
+    const text = `Last words ${reloads}`;
+    /** @returns {Promise<{ text: string }[]>} */
+    const findStored = async () => (await call(chat, chat.ofAnn, "GET /teams/1/messages")).filter((/** @type {any} */ m) => m.text === text);
+    network.loseReply(text);
+    await design.getByRole("textbox").fill(text);
+    await page.keyboard.press("Enter");
+    await eventually("the message is stored", async () => (await findStored()).length > 0);
+    await call(chat, chat.ofAnn, "DELETE /teams/1/members/bob");
+    await page.getByText("Sending…").waitFor();
+    network.restore();
+    if (reloads) await page.reload();
+    await lunch(page).getByText("Online:").waitFor();
+    await design.waitFor({ state: "detached" });
+    await page.getByText("Sending…").waitFor({ state: "detached" });
+    assert.equal(await page.getByText("Not sent").count(), 0);
+    assert.equal((await findStored()).length, 1);
+    await page.close();
+  }
+  assert.equal((await request(chat, await logIn(chat, "bob"), "POST /teams/1/messages", newMessage("New"))).status, 404);
+}
+
+/** @param {Chat} chat */
+async function addWriterAgain(chat) {
+  await call(chat, chat.ofAnn, "PUT /teams/1/members/bob");
+  const page = await chat.browser.newPage();
+  const design = (await enter(page, chat.url, "bob")).team("Design");
+  await design.getByRole("textbox").fill("A draft");
+  for (const draft of ["An edited draft", "Edited again"]) {
+    await design.getByText("Online:").waitFor();
+    await call(chat, chat.ofAnn, "DELETE /teams/1/members/bob");
+    await page.getByText("You were removed").getByRole("textbox").fill(draft);
+    await call(chat, chat.ofAnn, "PUT /teams/1/members/bob");
+    await design.getByText("Online:").waitFor();
+    assert.equal(await page.getByText("You were removed").count(), 0);
+    assert.equal(await page.getByRole("textbox").count(), 2);
+    assert.equal(await design.getByRole("textbox").inputValue(), draft);
+  }
+  await page.close();
+}
+
+/** The second tab is a duplicate of the first, and the phone has a login of its own. @param {Chat} chat */
+async function logOut(chat) {
+  const [first, second, phone] = await Promise.all([chat.browser.newPage(), chat.browser.newPage(), chat.browser.newPage()]);
+  await enter(first, chat.url, "bob");
+  const onPhone = await enter(phone, chat.url, "bob");
+  await second.goto(chat.url);
+  await second.evaluate((login) => sessionStorage.setItem("login", login), await first.evaluate(() => `${sessionStorage.getItem("login")}`));
+  await second.reload();
+  for (const page of [first, second]) {
+    await lunch(page).getByText("Online:").waitFor();
+    await page.route("**/teams/2/messages", (route) => route.abort());
+    await lunch(page).getByRole("textbox").fill("Unsent");
+    await page.keyboard.press("Enter");
+    await page.keyboard.type("A draft");
+  }
+  let tokenRequests = 0;
+  phone.on("request", (request) => /\/(token|refresh)$/.test(request.url()) && tokenRequests++);
+
+  await first.route("**/logout", (route) => route.fulfill({ status: 500 }), { times: 1 });
+  await first.getByRole("button", { name: "Log out" }).click();
+  await first.getByRole("alert").getByText("The logout is incomplete. Please try again.").waitFor();
+  await first.getByRole("button", { name: "Log out" }).click();
+  for (const page of [first, second]) {
+    await page.getByRole("button", { name: "Log in" }).waitFor();
+    assert.deepEqual(await page.evaluate(() => Object.keys(sessionStorage)), []);
+  }
+  await call(chat, chat.ofAnn, "POST /teams/2/messages", newMessage("Still here"));
+  await onPhone.shows("Lunch", "ann: Still here");
+  assert.equal(tokenRequests, 0);
+  for (const page of [first, second, phone]) await page.close();
+}
+
 /** @param {Chat} chat @returns {import("../../kit/sending.js").Adapter} */
 function adapterFor({ url, django, nodes: [node], startNode, startDjango }) {
   return {
     open: (page, role) => enter(page, url, role === "sender" ? "ann" : "bob"),
     kill: () => Promise.all([django.stop("SIGKILL"), node.stop("SIGKILL")]),
     restart: () => startDjango().then(() => startNode(node.port)),
+    renewsToken: true,
     field: (page) => lunch(page).getByRole("textbox"),
     button: (page) => lunch(page).getByRole("button", { name: "Send" }),
     shown: (page) => lunch(page).locator(".messages li").allTextContents(),
@@ -145,6 +248,10 @@ export async function checkSendingInChat(t, browser, site) {
   await t.test("each ID of a user is stored once, even if attempts overlap", () => repeatId(chat));
   await t.test("with 50 messages, a rejected one is in view and keeps its text", () => rejectInFullChat(chat));
   await t.test("a removed member keeps the draft and the unsent message", () => removeWriter(chat));
+  await t.test("on a phone, rejected messages leave new ones in view", () => readPastRejections(chat));
+  await t.test("a stored message counts as sent, even if its author is removed before the retry", (t) => removeAfterLostReply(t, chat));
+  await t.test("a member who is added again has one draft, and no notice of the removal", () => addWriterAgain(chat));
+  await t.test("a logout ends all tabs of one session, and leaves no text behind", () => logOut(chat));
   await t.test("a failed login says why, and a reload keeps the login and the draft", () => logInAndReload(chat));
   await t.test("a retry after a crash between the commit and the broadcast notifies the team", () => crashBeforeBroadcast(chat));
   await checkSending(t, browser, adapterFor(chat));

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { mkdirSync, readdirSync, rmSync } from "node:fs";
+import { appendFileSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 
 import { Broker } from "../../kit/brokers.js";
@@ -29,6 +29,8 @@ export async function setUp(t) {
   delete process.env.PYTHONDONTWRITEBYTECODE;
   await reader.run(`export PIP_COMPILE=false\n${reader.take("pip install")}`);
   reader.save("config/settings.py");
+  // The default hasher computes for a second, so a login on a busy machine would exceed the page's timeout.
+  appendFileSync(join(folder, "config/settings.py"), 'PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]\n');
   for (const file of FILES) reader.save(`chat/${file}`);
 
   const broker = await Broker.start(t, "redis");
@@ -39,9 +41,10 @@ export async function setUp(t) {
     return node.until(async () => (await fetch(`${node.url}/ready`)).ok);
   }
   const nodes = await Promise.all([startNode(ports[4000]), startNode()]);
-  const setUpAndRun = reader.take("runserver").trim();
-  const django = await reader.start(setUpAndRun).untilAccepts(ports[8000]);
-  const startDjango = () => reader.start(`source .env\n${setUpAndRun.split("\n").at(-1)}`).untilAccepts(ports[8000]);
+  const commands = reader.take("runserver").trim().split("\n");
+  await reader.run(commands.slice(0, -1).join("\n"));
+  const startDjango = () => reader.start(`source .env\n${commands.at(-1)}`).untilAccepts(ports[8000]);
+  const django = await startDjango();
   return { reader, nodes, startNode, django, startDjango, url: `http://127.0.0.1:${ports[8000]}` };
 }
 

@@ -1,4 +1,4 @@
-// Runs every block of docs/guide/team-chat.md, and changes nothing in them but the two ports.
+// Runs every block of docs/guide/team-chat.md, and changes nothing in them but the two ports and the password hasher.
 // The test measures real time, so its step runs alone.
 
 import assert from "node:assert/strict";
@@ -113,7 +113,8 @@ async function removeMember(chat) {
     assert.match(`${await events()}`, REVOKED, name);
   }
   for (const line of ["POST /teams/1/token", "GET /teams/1/messages", "POST /teams/1/messages"]) {
-    assert.equal((await request(chat, tokens.access, line)).status, 404, line);
+    const body = line.startsWith("POST") ? newMessage("Back in") : undefined;
+    assert.equal((await request(chat, tokens.access, line, body)).status, 404, line);
   }
   for (const { name, events } of listeners) assert.deepEqual(await events(), ["joined", "Goodbye", "phx_close"], name);
   for (const tab of [chat.ann, ...chat.bobs]) {
