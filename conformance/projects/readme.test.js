@@ -26,7 +26,7 @@ async function servePage(t, code) {
   return `http://127.0.0.1:${port}`;
 }
 
-test("the README's page receives a missed notification and two live ones", limit, async (t) => {
+test("the README's page receives the last 20 notifications and then live ones", limit, async (t) => {
   const temporary = mkdtempSync(join(tmpdir(), "wingbeat-readme-"));
   t.after(() => rmSync(temporary, { recursive: true }));
   const port = await holdPort();
@@ -41,9 +41,10 @@ test("the README's page receives a missed notification and two live ones", limit
   await reader.run(`${secrets}\nexport -p | grep ' WINGBEAT_' > .env`);
   await reader.start(`source .env\n${serve.replace(/&.*/, `--listen 127.0.0.1:${port}`)}`).untilListening();
 
-  /** Runs the backend for this order, and returns the token. @param {string} order */
-  function notify(order) {
-    writeFileSync(join(reader.folder, "notify.py"), `${example("python").replace(/\b12\b/, order)}print(token)`);
+  /** Runs the backend for these orders, and returns the token. @param {string[]} orders */
+  function notify(...orders) {
+    const code = orders.map((order) => example("python").replace(/\b12\b/, order));
+    writeFileSync(join(reader.folder, "notify.py"), `${code.join("")}print(token)`);
     return reader.start("source .env\n../.venv/bin/python notify.py").untilPrints(/^ey.+/);
   }
   const token = await notify("10");
@@ -62,4 +63,12 @@ test("the README's page receives a missed notification and two live ones", limit
   await terminal.untilPrints(/^shipped .*12/);
   await eventually("the page has the live notifications", () => lines.length >= 3);
   assert.deepEqual(lines, ["Order 10 has shipped", "Order 11 has shipped", "Order 12 has shipped"]);
+
+  const orders = Array.from({ length: 25 }, (_, index) => `${100 + index}`);
+  await notify(...orders);
+  await eventually("the page has all notifications", () => lines.length >= 3 + orders.length);
+  lines.length = 0;
+  await page.reload();
+  await eventually("the page has the last notification", () => lines.includes("Order 124 has shipped"));
+  assert.deepEqual(lines, orders.slice(-20).map((order) => `Order ${order} has shipped`));
 });
