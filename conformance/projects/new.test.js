@@ -122,6 +122,20 @@ if (process.env.ONLY !== "talk") {
     assert.deepEqual(await ada.locator("#messages span, #unsent span").allTextContents(), ["Accepted", "Kept"]);
   });
 
+  test("a logout leaves no unsent text behind, whatever characters the name has", async (t) => {
+    const program = await Project.start(t, FOLDER);
+    const page = await open(program);
+    await enter(page, "李");
+    await shows(page, "Connected");
+    await program.stop();
+    await say(page, "Private");
+    await page.getByText("Sending…").waitFor();
+    await page.getByRole("textbox").fill("A draft");
+    await page.getByRole("button", { name: "Log out" }).click();
+    assert.deepEqual(await page.evaluate(() => Object.keys(sessionStorage)), []);
+    assert.equal(await page.locator("#message").inputValue(), "");
+  });
+
   test("messages and names have their own direction, and stay in their place", async (t) => {
     const program = await Project.start(t, FOLDER);
     const [ada, bob] = [await open(program, { viewport: NARROW }), await open(program)];

@@ -156,7 +156,12 @@ find("login").addEventListener("submit", async (event) => {
     if (!socket) showLogin(error.message);
   }
 });
-find("logout").addEventListener("click", () => logout());
+find("logout").addEventListener("click", () => {
+  logout();
+  // After an expired login, the user's text waits for the next login. After a logout, it must not stay behind.
+  sessionStorage.clear();
+  find("message").value = "";
+});
 
 find("loading").hidden = true;
 if (sessionStorage.getItem("token")) enter();

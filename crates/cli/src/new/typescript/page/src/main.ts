@@ -111,7 +111,12 @@ view.loginForm.addEventListener("submit", async (event) => {
     if (!socket) view.showLogin(error instanceof Error ? error.message : String(error));
   }
 });
-view.logoutButton.addEventListener("click", () => logout());
+view.logoutButton.addEventListener("click", () => {
+  logout();
+  // After an expired login, the user's text waits for the next login. After a logout, it must not stay behind.
+  sessionStorage.clear();
+  view.messageInput.value = "";
+});
 
 const token = sessionStorage.getItem("token");
 if (token) enter(token, sessionStorage.getItem("name") ?? "");
