@@ -162,6 +162,80 @@ for (const isKilled of [false, true]) {
   });
 }
 
+/** @type {Record<string, (setting: Awaited<ReturnType<typeof start>>) => unknown>} how each outage begins */
+const OUTAGES = {
+  "a silent cut": ({ relay }) => relay.silence(),
+  "a cut that the page has noticed": ({ relay, ada }) => Promise.all([relay.refuse(), ada.lost()]),
+  "a loss of replies": ({ relay }) => relay.silence("down"),
+  "a restart": ({ server, ada }) => Promise.all([server.stop("SIGKILL"), ada.lost()]),
+};
+
+for (const [outage, begin] of Object.entries(OUTAGES)) {
+  test(`a new name loses no edit, and labels the user's only cursor, after ${outage}`, async (t) => {
+    const setting = await start(t, ["old"]);
+    const { server, relay, ada, bert } = setting;
+    await begin(setting);
+    await add(ada, "before");
+    await ada.page.getByLabel("Your name").fill("Ada");
+    await write(ada, "old", "between");
+    await ada.page.getByLabel("Your name").fill("Countess");
+    await add(ada, "after");
+    if (outage === "a restart") await server.start();
+    relay.restore();
+    await confirmed(ada);
+    assert.deepEqual(await unsent(ada), []);
+    await card(bert, "after").waitFor();
+    for (const person of [ada, bert]) assert.deepEqual(await texts(person), ["before", "after", "between"]);
+    await ada.page.mouse.move(700, 500);
+    await eventually("Bert sees the name", async () => `${await bert.page.locator(".cursor span").allTextContents()}` === "Countess");
+    assert.deepEqual([...ada.faults, ...bert.faults], []);
+  });
+}
+
+const DRAFTS = { "an overlong draft": "a".repeat(201), "a draft": "tea and cake", "an undone draft": "tea" };
+
+for (const [kind, draft] of Object.entries(DRAFTS)) {
+  test(`Delete removes no text that ${kind} has hidden, but removes it once the user has seen it`, async (t) => {
+    const { ada, bert } = await start(t, ["own", "tea"]);
+    await field(ada, "own").fill(draft);
+    await remove(ada, "own");
+    await card(bert, "own").waitFor({ state: "detached" });
+
+    await field(ada, "tea").fill(draft);
+    await write(bert, "tea", "Bert's text");
+    // A slow click: whatever the press has sent is answered before the release.
+    await card(ada, "Bert's text").getByRole("button", { name: "Delete" }).hover();
+    await ada.page.mouse.down();
+    await confirmed(ada);
+    await ada.page.mouse.up();
+    await confirmed(ada);
+    assert.deepEqual(await unsent(ada), ["Delete “tea”", CHANGED]);
+    for (const person of [ada, bert]) assert.deepEqual(await texts(person), ["Bert's text"]);
+    await ada.screenshot("board-delete-rejected-wide");
+
+    await remove(ada, "Bert's text");
+    await card(bert, "Bert's text").getByText("Card deleted").waitFor();
+    assert.deepEqual(await texts(ada), []);
+  });
+}
+
+test("a tap on Delete removes no text that a draft has hidden, even after a lost reply and a restart", async (t) => {
+  const { server, relay, ada, bert } = await start(t, ["tea"], { viewport: NARROW, isMobile: true, hasTouch: true });
+  await field(ada, "tea").fill("a".repeat(201));
+  await write(bert, "tea", "Bert's text");
+  await Promise.all([confirmed(bert), card(ada, "Bert's text").waitFor()]);
+  relay.silence("down");
+  await card(ada, "Bert's text").getByRole("button", { name: "Delete" }).tap();
+  assert.deepEqual(await unsent(ada), ["Delete “tea”", "Sending…"]);
+  await server.stop("SIGKILL");
+  await server.start();
+  relay.restore();
+  await confirmed(ada);
+  assert.deepEqual(await unsent(ada), ["Delete “tea”", CHANGED]);
+  assert.deepEqual(await texts(ada), ["Bert's text"]);
+  await ada.screenshot("board-delete-rejected-narrow");
+});
+
 test("a page marks its pending edits, and asks before it is closed with one or with a draft", async (t) => {
   const { relay, ada } = await start(t, ["edited", "untouched"]);
   const asks = async () => {

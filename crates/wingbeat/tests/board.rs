@@ -22,9 +22,9 @@ fn start(store: &Store) -> TestEndpoint {
 }
 
 /// Returns the cards of the snapshot, and the channel.
-async fn join(endpoint: &TestEndpoint, name: &str) -> (Value, TestChannel) {
+async fn join(endpoint: &TestEndpoint) -> (Value, TestChannel) {
     let socket = endpoint.connect::<GuestSocket>(json!({})).await.expect("connected");
-    let (snapshot, channel) = socket.join("board:team", json!({ "name": name })).await.expect("joined");
+    let (snapshot, channel) = socket.join("board:team", json!({})).await.expect("joined");
     (snapshot.parse::<Value>().expect("JSON")["cards"].take(), channel)
 }
 
@@ -41,7 +41,7 @@ fn add(text: &str) -> Value {
 }
 
 #[test]
-fn the_room_and_its_channel_have_80_lines_and_no_lock_counter_or_task() {
+fn the_room_has_80_lines_and_no_lock_counter_or_task() {
     let source = include_str!("../examples/board/room.rs");
     assert!(source.lines().count() <= 80, "room.rs has {} lines", source.lines().count());
     for word in ["mutex", "lock", "atomic", "seq", "version", "+=", "spawn", "tokio", "thread", "rustfmt"] {
@@ -53,7 +53,7 @@ fn the_room_and_its_channel_have_80_lines_and_no_lock_counter_or_task() {
 async fn edits_reach_the_others_and_outlive_a_restart() {
     let store = store();
     let endpoint = start(&store);
-    let ((_, ada), (_, bert)) = (join(&endpoint, "Ada").await, join(&endpoint, "Bert").await);
+    let ((_, ada), (_, bert)) = (join(&endpoint).await, join(&endpoint).await);
     edit(&ada, "a", add("tea")).await;
     assert_push!(bert, "card", { "id": "a", "card": { "text": "tea" } });
     edit(&bert, "b", add("cake")).await;
@@ -66,7 +66,7 @@ async fn edits_reach_the_others_and_outlive_a_restart() {
     edit(&ada, "a", add("tea")).await;
 
     endpoint.drain(Drain::default()).await;
-    let (cards, _) = join(&start(&store), "Carl").await;
+    let (cards, _) = join(&start(&store)).await;
     assert_eq!(cards, json!({ "a": { "text": "coffee", "colour": "blue", "at": [2400, 1600] } }));
 }
 
@@ -74,7 +74,7 @@ async fn edits_reach_the_others_and_outlive_a_restart() {
 async fn the_room_ignores_the_last_1000_ids_even_after_a_restart() {
     let store = store();
     let endpoint = start(&store);
-    let (_, ada) = join(&endpoint, "Ada").await;
+    let (_, ada) = join(&endpoint).await;
     let repeat = async |channel: &TestChannel| {
         let push = channel.push("edit", json!({ "id": "first", "card": "a", "change": add("tea") }));
         assert_reply!(channel, push, "ok");
@@ -86,34 +86,32 @@ async fn the_room_ignores_the_last_1000_ids_even_after_a_restart() {
     endpoint.drain(Drain::default()).await;
 
     let endpoint = start(&store);
-    let (_, ada) = join(&endpoint, "Ada").await;
+    let (_, ada) = join(&endpoint).await;
     repeat(&ada).await;
-    assert_eq!(join(&endpoint, "Bert").await.0, json!({}));
+    assert_eq!(join(&endpoint).await.0, json!({}));
     edit(&ada, "a", json!({ "kind": "delete", "was": "tea" })).await;
     repeat(&ada).await;
-    assert_eq!(join(&endpoint, "Bert").await.0["a"]["text"], "tea");
+    assert_eq!(join(&endpoint).await.0["a"]["text"], "tea");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cursor_has_the_name_of_the_join() {
+async fn a_cursor_reaches_the_others_with_its_name() {
     let endpoint = start(&store());
-    let ((_, ada), (_, bert)) = (join(&endpoint, "Ada").await, join(&endpoint, "Bert").await);
-    ada.push("cursor", json!({ "at": [3, 4] }));
-    assert_push!(bert, "cursor", { "at": [3, 4], "person": { "name": "Ada" } });
+    let ((_, ada), (_, bert)) = (join(&endpoint).await, join(&endpoint).await);
+    ada.push("cursor", json!({ "at": [3, 4], "name": "Ada" }));
+    assert_push!(bert, "cursor", { "at": [3, 4], "name": "Ada" });
 }
 
 #[tokio::test(start_paused = true)]
 async fn values_beyond_a_limit_are_rejected() {
     let endpoint = start(&store());
-    let socket = endpoint.connect::<GuestSocket>(json!({})).await.expect("connected");
-    socket.join("board:team", json!({ "name": "n".repeat(25) })).await.expect_err("the name is too long");
-    let (_, ada) = join(&endpoint, "Ada").await;
+    let (_, ada) = join(&endpoint).await;
     for id in 0..200 {
         edit(&ada, &id.to_string(), add(&"ä".repeat(200))).await;
         // Stacked cards leave space, so only the number of cards is at its limit.
         edit(&ada, &id.to_string(), json!({ "kind": "move", "at": [2000, 1000] })).await;
     }
-    let (before, bert) = join(&endpoint, "Bert").await;
+    let (before, bert) = join(&endpoint).await;
     let push = ada.push("edit", json!({ "card": "200", "change": add("") }));
     assert_reply!(ada, push, "error", { "reason": "the board is full" });
     for (event, payload) in [
@@ -123,15 +121,16 @@ async fn values_beyond_a_limit_are_rejected() {
         ("edit", json!({ "card": "0", "change": { "kind": "move", "at": [0, -1] } })),
         ("edit", json!({ "card": "0".repeat(41), "change": add("") })),
         ("edit", json!({ "id": "0".repeat(41), "card": "0", "change": add("") })),
-        ("cursor", json!({ "at": [0, 1601] })),
+        ("cursor", json!({ "at": [0, 1601], "name": "Carl" })),
+        ("cursor", json!({ "at": [0, 0], "name": "n".repeat(25) })),
     ] {
-        let (_, carl) = join(&endpoint, "Carl").await;
+        let (_, carl) = join(&endpoint).await;
         let push = carl.push(event, payload);
         assert_reply!(carl, push, "error", { "reason": "invalid payload" });
     }
     refute_push!(bert, "card");
     refute_push!(bert, "cursor");
-    assert_eq!(join(&endpoint, "Carl").await.0, before);
+    assert_eq!(join(&endpoint).await.0, before);
 }
 
 #[tokio::test]

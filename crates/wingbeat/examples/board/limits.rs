@@ -2,7 +2,6 @@
 //! A push with any other value gets an error reply.
 
 use serde::{Deserialize, Serialize};
-use wingbeat::rooms::Member;
 
 pub(crate) const MAX_CARDS: usize = 200;
 
@@ -63,17 +62,4 @@ pub(crate) struct Card {
     pub(crate) text: Text<200>,
     pub(crate) colour: Colour,
     pub(crate) at: Point,
-}
-
-/// The payload of a join.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Person {
-    name: Text<24>,
-}
-
-impl Person {
-    /// The person with whom `member` has entered the room.
-    pub(crate) fn of(member: &Member) -> Option<Self> {
-        member.meta().parse().ok()
-    }
 }

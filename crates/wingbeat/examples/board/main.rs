@@ -25,7 +25,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use wingbeat::Drain;
 use wingbeat::prelude::*;
-use wingbeat::rooms::{self, AuthorizedChannel, RoomOptions, WithRoom};
+use wingbeat::rooms::{self, RoomChannel, RoomOptions, WithRoom};
 
 use cards::Change;
 use limits::{Card, Id};
@@ -52,7 +52,7 @@ impl Socket for GuestSocket {
     type State = Store;
 
     fn channels(routes: &mut Routes<Self>) {
-        routes.channel::<AuthorizedChannel<Self, Board>>(TOPIC);
+        routes.channel::<RoomChannel<Self, Board>>(TOPIC);
     }
 
     async fn connect(_: &Params, _: &ConnectInfo<Store>) -> Result<Self, Refusal> {

@@ -1,21 +1,21 @@
-//! The board, which exists once in the cluster, and who may join it.
+//! The board, which exists once in the cluster.
 
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 use wingbeat::prelude::*;
-use wingbeat::rooms::{Access, Authorize, Member, Room, RoomContext, RoomError};
+use wingbeat::rooms::{Member, Room, RoomContext, RoomError};
 
+use super::Store;
 use super::cards::{Cards, Change};
-use super::limits::{Id, MAX_RECENT_EDITS, Person, Point};
-use super::{GuestSocket, Store};
+use super::limits::{Id, MAX_RECENT_EDITS, Point, Text};
 
 /// A page repeats an edit until it gets a reply, always with the same `id`.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
 pub(crate) enum Call {
     Edit { id: Option<Id>, card: Id, change: Change },
-    Cursor { at: Option<Point> },
+    Cursor { at: Option<Point>, name: Text<24> },
 }
 
 pub(crate) struct Board {
@@ -51,9 +51,8 @@ impl Room for Board {
                 }
                 cx.broadcast("card", json!({ "id": card, "card": self.cards.get(&card) }));
             }
-            Call::Cursor { at } => {
-                let person = from.and_then(Person::of);
-                cx.broadcast("cursor", json!({ "at": at, "member": from.map(Member::id), "person": person }));
+            Call::Cursor { at, name } => {
+                cx.broadcast("cursor", json!({ "at": at, "member": from.map(Member::id), "name": name }));
                 cx.skip_save();
                 // A reply would wait until the edits of others are saved.
                 return Outcome::NoReply;
@@ -64,11 +63,5 @@ impl Room for Board {
 
     async fn save(&mut self, cx: &mut RoomContext<Self>) -> Result<(), RoomError> {
         cx.state().save(cx.topic(), cx.generation(), json!(self.cards), json!(self.recent_edits)).await
-    }
-}
-
-impl Authorize<Board> for GuestSocket {
-    async fn authorize(&self, _: &Topic, payload: Payload, _: &Store) -> Result<Access<Board>, Refusal> {
-        Ok(Access::new(payload.parse::<Person>()?))
     }
 }

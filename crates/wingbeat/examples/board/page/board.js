@@ -15,31 +15,27 @@ name.value = sessionStorage.getItem("name") ?? `Guest ${Math.ceil(Math.random() 
 
 const socket = new Socket("/socket");
 socket.connect();
-let channel = join();
+const channel = socket.channel("board:team");
 const replica = new Replica((edit) => channel.push("edit", edit), draw, revealCard);
 /** @type {Map<string, HTMLElement>} the items in the list of unsent changes, by the ID of their edit */
 const items = new Map();
+let you = 0;
 
-function join() {
-  const channel = socket.channel("board:team", { name: wholeCharacters(name.value.slice(0, 24)).trim() || "Guest" });
-  let you = 0;
-  channel.on("card", ({ id, card }) => replica.handleBroadcast(id, card));
-  channel.on("cursor", ({ member, person, at }) => member !== you && drawCursor(member, person.name, at));
-  channel.onError(() => showStatus("Reconnecting"));
-  channel
-    .join()
-    .receive("ok", (snapshot) => {
-      you = snapshot.you;
-      hideCursors();
-      showStatus("Connected");
-      replica.handleSnapshot(snapshot.cards);
-    })
-    .receive("error", ({ reason }) => {
-      console.warn("the server has rejected the join:", reason);
-      showStatus("Reconnecting");
-    });
-  return channel;
-}
+channel.on("card", ({ id, card }) => replica.handleBroadcast(id, card));
+channel.on("cursor", ({ member, name, at }) => member !== you && drawCursor(member, name, at));
+channel.onError(() => showStatus("Reconnecting"));
+channel
+  .join()
+  .receive("ok", (snapshot) => {
+    you = snapshot.you;
+    hideCursors();
+    showStatus("Connected");
+    replica.handleSnapshot(snapshot.cards);
+  })
+  .receive("error", ({ reason }) => {
+    console.warn("the server has rejected the join:", reason);
+    showStatus("Reconnecting");
+  });
 
 /** @param {string} text */
 function showStatus(text) {
@@ -102,11 +98,9 @@ find("form").addEventListener("submit", () => {
   field.focus();
 });
 
-// The name is the payload of the join, so a new name needs a new join.
-name.addEventListener("change", () => {
-  sessionStorage.setItem("name", name.value);
-  channel.leave();
-  channel = join();
-});
+name.addEventListener("input", () => sessionStorage.setItem("name", name.value));
 
-watchPointer((at) => channel.canPush() && channel.push("cursor", { at }));
+// The name only labels the cursor, so it travels with each position.
+watchPointer((at) => {
+  if (channel.canPush()) channel.push("cursor", { at, name: wholeCharacters(name.value.slice(0, 24)).trim() || "Guest" });
+});

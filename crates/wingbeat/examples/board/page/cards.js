@@ -100,6 +100,16 @@ function hasDraft(element) {
   return element.dataset.was !== undefined;
 }
 
+/**
+ * Returns the last text of a card that the user has seen. A draft hides whatever others have written since it began.
+ * @param {HTMLElement} element
+ * @param {string} id
+ * @param {Replica} replica
+ */
+function seenText(element, id, replica) {
+  return element.dataset.was ?? replica.cards.get(id)?.text ?? "";
+}
+
 /** @param {HTMLElement} element @param {boolean} isSending */
 function noteOf(element, isSending) {
   if (isTooLong(find("textarea", element).value)) return "Too long to save";
@@ -126,17 +136,12 @@ function place(element, [x, y]) {
  */
 function createCard(id, replica) {
   const element = copy("#card");
-  find(".delete", element).addEventListener("click", ({ detail }) => {
-    // The second half of a double click would hit the card that has taken this one's place.
-    if (detail > 1) return;
-    delete element.dataset.was;
-    replica.edit(id, { kind: "delete", was: replica.cards.get(id)?.text ?? "" });
-  });
   find(".paint", element).addEventListener("click", () => {
     const next = COLOURS.indexOf(element.dataset.colour ?? "") + 1;
     replica.edit(id, { kind: "paint", colour: COLOURS[next % COLOURS.length] });
   });
   makeWritable(element, id, replica);
+  makeDeletable(element, id, replica);
   makeMovable(element, id, replica);
   // Cards are in the order of their ids, so they overlap in the same way on all pages.
   const following = [...elements.keys()].sort().find((other) => other > id);
@@ -165,7 +170,7 @@ function makeWritable(element, id, replica) {
   };
   new ResizeObserver(() => fitText(field)).observe(element);
   field.addEventListener("input", () => {
-    element.dataset.was ??= replica.cards.get(id)?.text ?? "";
+    element.dataset.was = seenText(element, id, replica);
     fitText(field);
     drawCards(replica);
   });
@@ -174,6 +179,26 @@ function makeWritable(element, id, replica) {
     if (event.key !== "Enter" || event.shiftKey || event.isComposing) return;
     event.preventDefault();
     send();
+  });
+}
+
+/**
+ * Deletes the card with its draft when the user clicks Delete.
+ * @param {HTMLElement} element
+ * @param {string} id
+ * @param {Replica} replica
+ */
+function makeDeletable(element, id, replica) {
+  const button = find(".delete", element);
+  // Taking the focus would end the draft, and someone else's text could replace it in the middle of the click.
+  button.addEventListener("mousedown", (event) => event.preventDefault());
+  button.addEventListener("click", ({ detail }) => {
+    // The second half of a double click would hit the card that has taken this one's place.
+    if (detail > 1) return;
+    const was = seenText(element, id, replica);
+    delete element.dataset.was;
+    button.focus();
+    replica.edit(id, { kind: "delete", was });
   });
 }
 
