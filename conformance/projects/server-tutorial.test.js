@@ -68,7 +68,7 @@ async function setUp(t, { language, file, install, start }) {
 /**
  * @param {Tutorial} tutorial
  * @param {string} user
- * @param {Pick<import("playwright-core").BrowserContext, "newPage">} [device] by default a new one
+ * @param {{ newPage(): Promise<Page> }} [device] by default a new one
  */
 async function open({ backend }, user, device = browser) {
   const tab = await device.newPage();
