@@ -1,10 +1,12 @@
 //! Finds secrets by their names in MessagePack, CBOR and Erlang terms.
 //!
 //! Any protocol may put its own header before such data, or several messages into one. So the search walks over each
-//! map and list that may begin at any offset, in each format. Most of these walks read nonsense and find nothing. If
-//! one of them reads a whole [`Document`], its strings rule out what the others have found in them.
+//! map, list and [record](super::item) that may begin at any offset, in each format. Most of these walks read nonsense
+//! and find nothing. If one of them reads a whole [`Document`], its strings rule out what the others have found in them.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
+use std::rc::Rc;
 
 use super::embedded::EmbeddedJson;
 use super::item::{Format, Item};
@@ -75,6 +77,10 @@ pub(super) fn find(
 
     // The same bytes can be a document in two formats. The decoders prefer the first one, too.
     let start = walks.iter().filter_map(|walk| walk.document_start).min();
+    // A container after a definition may depend on it, so it cannot be read by itself.
+    let first_definition = walks.iter().filter_map(|walk| walk.first_definition).min();
+    let start = start.filter(|start| first_definition.is_none_or(|first| *start <= first));
+    let has_records = first_definition.is_some();
     let mut document = None;
     for walk in &walks {
         if let Some(start) = start
@@ -86,14 +92,25 @@ pub(super) fn find(
             if strings.iter().any(|string| json.surrounds(string.content.start) || json.surrounds(string.content.end)) {
                 continue;
             }
-            secrets.extend(again.found.into_iter().map(|found| found.secret));
+            // Other data often looks like text in CBOR, whose headers are letters, and a definition of cbor-x looks like
+            // text in MessagePack. Such text is invalid. Old encoders of MessagePack write real bytes as text, though.
+            let is_invalid_text = |string: &FoundItem| {
+                let header = walk.format.read_header(&mut ByteCursor(&payload[string.start..]));
+                matches!((header, string.item), (Some(Item::Text(_)), Item::Bytes(_)))
+            };
+            if (walk.format == Format::Cbor || has_records && walk.format == Format::MessagePack)
+                && strings.iter().any(is_invalid_text)
+            {
+                continue;
+            }
+            secrets.extend(again.found.into_iter().map(|(at, cover)| Secret { range: at.start..at.end, cover }));
             document.get_or_insert(Document { format: walk.format, start, strings });
         }
     }
-    for NamedSecret { name_at, secret } in walks.into_iter().flat_map(|walk| walk.found) {
+    for (SecretPlace { start, end, name_at }, cover) in walks.into_iter().flat_map(|walk| walk.found) {
         let string = document.as_ref().and_then(|document| document.string_at(name_at));
         if !json.surrounds(name_at) && string.is_none_or(|string| matches!(string.item, Item::Bytes(_))) {
-            secrets.push(secret);
+            secrets.push(Secret { range: start..end, cover });
         }
     }
     document
@@ -128,16 +145,27 @@ impl FoundItem {
     }
 }
 
-struct NamedSecret {
-    /// The position of the name that makes it a secret.
+/// The position of a secret, and that of the name that makes it one.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct SecretPlace {
+    start: usize,
+    end: usize,
     name_at: usize,
-    secret: Secret,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Place {
     ValueOfMap,
     Elsewhere,
+}
+
+/// The definitions of records that a walk has passed.
+#[derive(Default)]
+struct Definitions {
+    /// The field names for each ID. An encoder that runs out of IDs defines one again, even within its record.
+    names: BTreeMap<u16, Rc<[FoundItem]>>,
+    /// The start of the last definition.
+    last_start: Option<usize>,
 }
 
 /// The search in one format.
@@ -148,7 +176,11 @@ struct Walk<'p> {
     /// For each offset, whether a container there has been searched.
     is_searched: Vec<bool>,
     steps_left: usize,
-    found: Vec<NamedSecret>,
+    definitions: Definitions,
+    /// The first offset at which a record is defined.
+    first_definition: Option<usize>,
+    /// Each secret once, although many walks can find it.
+    found: BTreeMap<SecretPlace, Cover>,
     /// The first offset at which a document begins.
     document_start: Option<usize>,
     /// Collects the strings, if it is `Some`.
@@ -163,7 +195,9 @@ impl<'p> Walk<'p> {
             names,
             is_searched: vec![false; payload.len()],
             steps_left: STEPS_PER_BYTE.saturating_mul(payload.len()),
-            found: Vec::new(),
+            definitions: Definitions::default(),
+            first_definition: None,
+            found: BTreeMap::new(),
             document_start: None,
             strings: None,
         }
@@ -172,11 +206,12 @@ impl<'p> Walk<'p> {
     fn try_each_offset(&mut self) {
         for (at, byte) in self.payload.iter().enumerate() {
             let start = match (self.format, byte) {
-                (Format::MessagePack, 0x80..=0x9f | 0xdc..=0xdf) | (Format::Cbor, 0x80..=0xbf | 0xd9) => at,
+                (Format::MessagePack, 0x80..=0x9f | 0xd4 | 0xdc..=0xdf) | (Format::Cbor, 0x80..=0xbf | 0xd9) => at,
                 (Format::Etf, &ETF_VERSION) => at + 1,
                 _ => continue,
             };
             if self.is_searched.get(start) == Some(&false) {
+                self.definitions = Definitions::default();
                 self.item(start, Place::Elsewhere, 0);
             }
         }
@@ -185,11 +220,18 @@ impl<'p> Walk<'p> {
     /// Searches the item at `start`. `None` if it is invalid, or the payload ends before its content.
     fn item(&mut self, start: usize, place: Place, depth: usize) -> Option<FoundItem> {
         if depth > MAX_DEPTH {
+            // A later walk finds the deeper maps, but it would lack the names of records.
+            if self.definitions.last_start.is_some() {
+                self.steps_left = 0;
+            }
             return None;
         }
         self.steps_left = self.steps_left.checked_sub(1)?;
         let mut input = ByteCursor(&self.payload[start..]);
-        let item = self.format.read_header(&mut input)?;
+        let item = match self.format.read_header(&mut input)? {
+            Item::Record { values: None, .. } if self.definitions.last_start.is_none() => Item::Scalar(0),
+            item => item,
+        };
         let content_start = self.payload.len() - input.0.len();
         let mut found = FoundItem { item, start, content: content_start..content_start, is_complete: true };
         match item {
@@ -206,52 +248,94 @@ impl<'p> Walk<'p> {
             Item::Constant | Item::Break => {}
             Item::Tag => {
                 found = FoundItem { start, ..self.item(content_start, place, depth + 1)? };
-                self.note_document(&found);
             }
             Item::List(length) | Item::Map(length) => {
                 self.is_searched[start] = true;
-                self.container(&mut found, length, place, depth)?;
-                self.note_document(&found);
+                self.container(&mut found, length, &[], place, depth)?;
             }
+            Item::Definition { id, fields } => {
+                // The lists in a record's header are no data: the names `["token", "user"]` are not a secret pair.
+                self.is_searched[start..content_start].fill(true);
+                self.definition(&mut found, id, fields, depth)?;
+            }
+            Item::Record { id, values } => {
+                self.is_searched[start..content_start].fill(true);
+                let names = self.definitions.names.get(&id).cloned();
+                let length = values.or(names.as_ref().map(|names| names.len() as u64))?;
+                self.container(&mut found, Some(length), names.as_deref().unwrap_or_default(), place, depth)?;
+            }
+        }
+        if found.item.is_container() {
+            self.note_document(&found);
         }
         Some(found)
     }
 
-    /// Searches the items of `container`, and extends its content to their end.
-    fn container(&mut self, container: &mut FoundItem, length: Option<u64>, place: Place, depth: usize) -> Option<()> {
+    /// Reads the names of a record that defines `id`, searches its values, and extends its content to their end.
+    fn definition(&mut self, record: &mut FoundItem, id: u16, fields: u64, depth: usize) -> Option<()> {
+        let mut names = Vec::new();
+        for _ in 0..fields {
+            let Some(name) = self.item(record.content.end, Place::Elsewhere, depth + 1) else {
+                return self.cut_off(record);
+            };
+            record.content.end = name.content.end;
+            names.push(name);
+        }
+        let names = Rc::<[FoundItem]>::from(names);
+        self.definitions.names.insert(id, Rc::clone(&names));
+        self.definitions.last_start = Some(record.start);
+        self.first_definition = Some(self.first_definition.map_or(record.start, |first| first.min(record.start)));
+        self.container(record, Some(fields), &names, Place::Elsewhere, depth)
+    }
+
+    /// Ends a container whose next item is unreadable. `None` if that item is invalid instead of cut off.
+    fn cut_off(&self, container: &mut FoundItem) -> Option<()> {
+        let bytes_left = self.payload.len() - container.content.end;
+        container.content.end = self.payload.len();
+        container.is_complete = false;
+        // A header has at most nine bytes.
+        (bytes_left < 9).then_some(())
+    }
+
+    /// Searches the items of `container`, and extends its content to their end. Only a record has `field_names`.
+    fn container(
+        &mut self,
+        container: &mut FoundItem,
+        length: Option<u64>,
+        field_names: &[FoundItem],
+        place: Place,
+        depth: usize,
+    ) -> Option<()> {
         let is_map = matches!(container.item, Item::Map(_));
         let mut previous: Option<FoundItem> = None;
         let mut pair_name = None;
         let mut pair_value = None;
         for index in 0..length.unwrap_or(u64::MAX) {
-            let is_value = is_map && index % 2 == 1;
-            let at = container.content.end;
-            let Some(item) = self.item(at, if is_value { Place::ValueOfMap } else { Place::Elsewhere }, depth + 1)
-            else {
-                // A header has at most nine bytes. If more are left, the item is invalid instead of cut off.
-                container.content.end = self.payload.len();
-                container.is_complete = false;
-                return (self.payload.len() - at < 9).then_some(());
+            let name = if is_map && index % 2 == 1 { previous.as_ref() } else { field_names.get(index as usize) };
+            let place_of_item = if name.is_some() { Place::ValueOfMap } else { Place::Elsewhere };
+            let Some(item) = self.item(container.content.end, place_of_item, depth + 1) else {
+                return self.cut_off(container);
             };
             container.content.end = item.content.end;
             container.is_complete = item.is_complete;
             if item.item == Item::Break {
                 return length.is_none().then_some(());
             }
-            if let Some(name) = &previous {
-                if is_value {
-                    self.check_field(name, &item);
-                    match PairField::of(self.text(name)) {
-                        Some(PairField::Name) => pair_name = Some(item.clone()),
-                        Some(PairField::Value) => pair_value = Some(item.clone()),
-                        None => {}
-                    }
-                    if let (Some(name), Some(value)) = (&pair_name, &pair_value) {
-                        self.check_field(name, value);
-                    }
-                } else if !is_map && index == 1 && item.is_string() {
-                    self.check_list(container, name, &item, place);
+            if let Some(name) = name {
+                self.check_field(name, &item);
+                match PairField::of(self.text(name)) {
+                    Some(PairField::Name) => pair_name = Some(item.clone()),
+                    Some(PairField::Value) => pair_value = Some(item.clone()),
+                    None => {}
                 }
+                if let (Some(name), Some(value)) = (&pair_name, &pair_value) {
+                    self.check_field(name, value);
+                }
+            } else if let Some(first) = &previous
+                && index == 1
+                && item.is_string()
+            {
+                self.check_list(container, first, &item, place);
             }
             previous = Some(item);
         }
@@ -270,8 +354,8 @@ impl<'p> Walk<'p> {
         } else if list.start <= MAX_WAMP_OFFSET && list.item == Item::List(Some(3)) && self.payload[first.start] == 5 {
             let extra = self.format.read_header(&mut ByteCursor(&self.payload[second.content.end..]));
             let is_text = matches!(second.item, Item::Text(_)) && std::str::from_utf8(self.text(second)).is_ok();
-            if is_text && matches!(extra, Some(Item::Map(_))) {
-                self.found.push(NamedSecret { name_at: first.start, secret: Secret::text(second.content.clone()) });
+            if is_text && matches!(extra, Some(Item::Map(_) | Item::Definition { .. })) {
+                self.add(first.start, Secret::text(second.content.clone()));
             }
         }
     }
@@ -283,14 +367,27 @@ impl<'p> Walk<'p> {
             return;
         }
         let whole = value.start..value.content.end;
+        let defines_records = self.definitions.last_start.is_some_and(|start| start >= value.start);
         let secret = match (self.names.secrecy(text), value.item) {
-            (Secrecy::Public, _) | (_, Item::Constant) | (Secrecy::Scalars, Item::List(_) | Item::Map(_)) => return,
+            (Secrecy::Public, _) | (_, Item::Constant) => return,
+            (Secrecy::Scalars, item) if item.is_container() => return,
             (Secrecy::Strings, _) if !value.is_string() => return,
             (_, Item::Text(_)) => Secret::text(value.content.clone()),
             _ if whole.len() < MIN_VALUE_BYTES => return,
+            (_, item) if item.is_container() && defines_records => {
+                Secret { range: whole, cover: Cover::Within(self.format) }
+            }
             _ => Secret { range: whole, cover: Cover::Item(self.format) },
         };
-        self.found.push(NamedSecret { name_at: name.content.start, secret });
+        self.add(name.content.start, secret);
+    }
+
+    fn add(&mut self, name_at: usize, Secret { range, cover }: Secret) {
+        self.found.entry(SecretPlace { start: range.start, end: range.end, name_at }).or_insert(cover);
+        // Real data has fewer secrets than bytes. Give up before they fill the memory.
+        if self.found.len() > self.payload.len() {
+            self.steps_left = 0;
+        }
     }
 
     /// The content of a string, and nothing for other items.
@@ -309,7 +406,7 @@ impl<'p> Walk<'p> {
         };
         // STOMP puts a zero byte after its body.
         let is_at_end = matches!(self.payload[found.content.end..], [] | [0] | [0, b'\n']);
-        if found.is_complete && is_at_end && matches!(found.item, Item::List(_) | Item::Map(_)) {
+        if found.is_complete && is_at_end {
             self.document_start = Some(self.document_start.map_or(start, |earlier| earlier.min(start)));
         }
     }

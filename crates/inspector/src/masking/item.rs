@@ -1,5 +1,14 @@
 //! Reads the header of one item of MessagePack, CBOR or an Erlang term, and writes that of a string.
+//!
+//! The npm packages msgpackr and cbor-x write an object as a *record*. The first record with certain field names defines
+//! an ID for them, and later ones in the same message have only that ID and their values:
+//!
+//! | package | first record | later records |
+//! |---|---|---|
+//! | msgpackr | `d4 72`, the ID, a list of the names, the values | the ID, which is one byte from 64 to 127, and the values |
+//! | cbor-x | tag 57343, and a list of the ID, the list of names and the values | the ID as a tag, and a list of the values |
 
+use super::STAR;
 use crate::decode::ByteCursor;
 
 /// A binary format with maps and lists.
@@ -24,14 +33,41 @@ pub(super) enum Item {
     List(Option<u64>),
     /// A map with this number of keys and values together. Without a length, it ends with a `Break`.
     Map(Option<u64>),
+    /// A record that defines `id`. The names of its fields follow, and then their values.
+    Definition {
+        id: u16,
+        fields: u64,
+    },
+    /// A record whose names were defined earlier. Only CBOR tells the number of values. In MessagePack without records,
+    /// the same byte is a number.
+    Record {
+        id: u16,
+        values: Option<u64>,
+    },
     /// A tag of CBOR, which belongs to the next item.
     Tag,
     Break,
 }
 
+impl Item {
+    pub(super) const fn is_container(self) -> bool {
+        matches!(self, Self::List(_) | Self::Map(_) | Self::Definition { .. } | Self::Record { .. })
+    }
+}
+
 impl Format {
     /// Reads the header of the next item. `None` if it is invalid or incomplete.
     pub(super) fn read_header(self, input: &mut ByteCursor<'_>) -> Option<Item> {
+        let mut ahead = *input;
+        let record = match self {
+            Self::MessagePack => message_pack_record(&mut ahead),
+            Self::Cbor => cbor_record(&mut ahead),
+            Self::Etf => None,
+        };
+        if record.is_some() {
+            *input = ahead;
+            return record;
+        }
         match self {
             Self::MessagePack => message_pack(input),
             Self::Cbor => cbor(input),
@@ -39,8 +75,27 @@ impl Format {
         }
     }
 
-    /// Writes a header at the beginning of `item`, so that all of `item` is one string. It must have two bytes or more.
-    pub(super) fn write_text_header(self, item: &mut [u8]) {
+    /// Turns each name and value in `items` into a string of stars, and leaves the headers of containers.
+    pub(super) fn write_stars_within(self, mut items: &mut [u8]) {
+        while !items.is_empty() {
+            let mut input = ByteCursor(items);
+            let Some(item) = self.read_header(&mut input) else { return items.fill(STAR) };
+            let content_bytes = match item {
+                Item::Text(length) | Item::Bytes(length) | Item::Scalar(length) => length.min(input.0.len() as u64),
+                _ => 0,
+            };
+            let size = items.len() - input.0.len() + content_bytes as usize;
+            let (bytes, rest) = items.split_at_mut(size);
+            if matches!(item, Item::Text(_) | Item::Bytes(_) | Item::Scalar(_) | Item::Constant) {
+                self.write_stars(bytes);
+            }
+            items = rest;
+        }
+    }
+
+    /// Turns all of `item` into one string of stars. It must not be empty, and an Erlang term needs two bytes or more.
+    pub(super) fn write_stars(self, item: &mut [u8]) {
+        item.fill(STAR);
         let size = item.len();
         let long_header = match self {
             Self::MessagePack if size <= 32 => return item[0] = 0xa0 + (size - 1) as u8,
@@ -52,6 +107,33 @@ impl Format {
         };
         item[0] = long_header;
         item[1..5].copy_from_slice(&((size - 5) as u32).to_be_bytes());
+    }
+}
+
+fn message_pack_record(input: &mut ByteCursor<'_>) -> Option<Item> {
+    match input.byte()? {
+        id @ 0x40..=0x7f => Some(Item::Record { id: id.into(), values: None }),
+        0xd4 => {
+            let &[b'r', id @ 0x40..=0x7f] = input.take(2)? else { return None };
+            let Item::List(Some(fields)) = message_pack(input)? else { return None };
+            Some(Item::Definition { id: id.into(), fields })
+        }
+        _ => None,
+    }
+}
+
+fn cbor_record(input: &mut ByteCursor<'_>) -> Option<Item> {
+    let &[0xd9, high @ 0xdf..=0xff, low] = input.take(3)? else { return None };
+    let Item::List(Some(length)) = cbor(input)? else { return None };
+    match u16::from_be_bytes([high, low]) {
+        0xdfff => {
+            let &[0x19, high, low] = input.take(3)? else { return None };
+            let Item::List(Some(fields)) = cbor(input)? else { return None };
+            let id = u16::from_be_bytes([high, low]);
+            (length.checked_sub(2) == Some(fields)).then_some(Item::Definition { id, fields })
+        }
+        id @ 0xe000.. => Some(Item::Record { id, values: Some(length) }),
+        _ => None,
     }
 }
 

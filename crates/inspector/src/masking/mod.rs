@@ -64,6 +64,9 @@ enum Cover {
     Quoted { quote: u8, slashes: usize },
     /// A string of stars in a binary format.
     Item(Format),
+    /// A string of stars for each name and value in a container that defines records. A single string would erase the
+    /// definitions, and the records that use them could not be searched when the recording is opened again.
+    Within(Format),
 }
 
 impl Secret {
@@ -73,16 +76,17 @@ impl Secret {
 
     fn overwrite(&self, payload: &mut [u8]) {
         let bytes = &mut payload[self.range.clone()];
-        bytes.fill(STAR);
         match self.cover {
             Cover::Quoted { quote, slashes } if bytes.len() > 2 * (slashes + 1) => {
+                bytes.fill(STAR);
                 for start in [0, bytes.len() - slashes - 1] {
                     bytes[start..start + slashes].fill(b'\\');
                     bytes[start + slashes] = quote;
                 }
             }
-            Cover::Item(format) => format.write_text_header(bytes),
-            Cover::Stars | Cover::Quoted { .. } => {}
+            Cover::Item(format) => format.write_stars(bytes),
+            Cover::Within(format) => format.write_stars_within(bytes),
+            Cover::Stars | Cover::Quoted { .. } => bytes.fill(STAR),
         }
     }
 }

@@ -102,10 +102,58 @@ fn secrets_in_binary_data() {
     }
 }
 
+/// The payloads are those of msgpackr 2.1 and cbor-x 1.6.
+#[test]
+fn secrets_in_records() {
+    for (payload, expected) in [
+        (&b"\xd4r@\x92\xa5token\xa4user\xa3abc\xa3ada"[..], &b"\xd4r@\x92\xa5token\xa4user\xa3***\xa3ada"[..]),
+        (
+            b"\x92\xd4r@\x92\xa1u\xa3pin\xa1a\xcd\x04\xd2@\xccF\xa1b",
+            b"\x92\xd4r@\x92\xa1u\xa3pin\xa1a\xa2**@\xccF\xa1*",
+        ),
+        (
+            b"\xd4r@\x92\xa4auth\xa1o\xd4rA\x92\xa1u\xa1p\x07\xa1sA\xa1b\xa1t",
+            b"\xd4r@\x92\xa4auth\xa1o\xd4rA\x92\xa1*\xa1*\xa0\xa1*A\xa1b\xa1t",
+        ),
+        (b"\xd4r@\x91\xa5token\x92\xa1a\xa1b", b"\xd4r@\x91\xa5token\xa4****"),
+        (b"\x93\x05\xa3abc\xd4r@\x90", b"\x93\x05\xa3***\xd4r@\x90"),
+        (b"\x82\xa1n@\xa5token\xa1a", b"\x82\xa1n@\xa5token\xa1*"),
+        (b"\xd9\xdf\xff\x83\x19\xe0\0\x81hpasswordax", b"\xd9\xdf\xff\x83\x19\xe0\0\x81hpassworda*"),
+        (
+            b"\x82\xd9\xdf\xff\x84\x19\xe0\0\x82cpinau\x19\x04\xd2aa\xd9\xe0\0\x82axab",
+            b"\x82\xd9\xdf\xff\x84\x19\xe0\0\x82cpinaub**aa\xd9\xe0\0\x82a*ab",
+        ),
+    ] {
+        assert_eq!(masked(payload).escape_ascii().to_string(), expected.escape_ascii().to_string());
+        assert_eq!(masked(expected), expected, "a second search masks more");
+    }
+}
+
+#[test]
+fn records_that_are_too_deep_are_masked_whole() {
+    let deep = [&b"\xd4r@\x92\xa4next\xa3pin"[..], &[b'@'; 200], b"\xc0", &b"\xa1x".repeat(201)].concat();
+    assert_eq!(masked(&deep), vec![STAR; deep.len()]);
+}
+
+#[test]
+fn a_secret_that_many_walks_find_counts_once() {
+    let payload = |secret: &[u8]| {
+        let hidden_lists = b"\xc4\x05\xdd\xff\xff\xff\xff".repeat(20);
+        [hidden_lists, b"\xd4r@\x91\xa3pin\xc0".to_vec(), [b"@\xa1", secret].concat().repeat(1000)].concat()
+    };
+    assert_eq!(masked(&payload(b"x")), payload(b"*"));
+}
+
 /// A quadratic search would need minutes for each of these, so the test would hang.
 #[test]
 fn repeated_beginnings_are_searched_in_linear_time() {
-    let beginnings: [&[u8]; 14] = [
+    let beginnings: [&[u8]; 20] = [
+        b"\xd4r@\xdd\xff\xff\xff\xff",
+        b"\xd4r@\x91\xa5token",
+        b"\xdc\xff\xff\xd4r@\x90@@@",
+        b"\xc4\x08\xd4r@\xdd\xff\xff\xff\xff",
+        b"\xd9\xdf\xff\x83\x19\xe0\0\x81etoken",
+        b"\xd9\xe0\0\x9a\xff\xff\xff\xff",
         b"://a:b@",
         b"Basic ",
         b"\"token\":{",

@@ -46,11 +46,11 @@ fn json(value: &Value) -> Vec<u8> {
     serde_json::to_vec(value).unwrap()
 }
 
-fn message_pack(value: &Value) -> Vec<u8> {
+pub(super) fn message_pack(value: &Value) -> Vec<u8> {
     rmp_serde::to_vec(value).unwrap()
 }
 
-fn cbor(value: &Value) -> Vec<u8> {
+pub(super) fn cbor(value: &Value) -> Vec<u8> {
     let header = |major: u8, argument: usize| match argument {
         0..24 => vec![major << 5 | argument as u8],
         24..256 => vec![major << 5 | 0x18, argument as u8],
@@ -87,7 +87,7 @@ pub(super) fn etf(value: &Value) -> Vec<u8> {
     }
 }
 
-fn phoenix(payload: &[u8]) -> Vec<u8> {
+pub(super) fn phoenix(payload: &[u8]) -> Vec<u8> {
     [b"\0\x01\x01\x06\x0312room:asay", payload].concat()
 }
 

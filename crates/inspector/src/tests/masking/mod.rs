@@ -1,6 +1,7 @@
 //! Every value that the inspector shows is either the real one or marked as masked, and no export has a secret.
 
 mod encoders;
+mod records;
 
 use crate::decode::Encoding;
 use crate::record::{Connection, Entry, Frame, Handshake, Side, Timestamp};
