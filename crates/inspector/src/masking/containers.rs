@@ -2,7 +2,7 @@
 //!
 //! Any protocol may put its own header before such data, or several messages into one. So the search walks over each
 //! map, list and [record](super::item) that may begin at any offset, in each format. Most of these walks read nonsense
-//! and find nothing. If one of them reads a whole [`Document`], its strings rule out what the others have found in them.
+//! and find nothing. If one of them reads a whole [`Document`], its strings rule out what the others have found there.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -92,8 +92,9 @@ pub(super) fn find(
             if strings.iter().any(|string| json.surrounds(string.content.start) || json.surrounds(string.content.end)) {
                 continue;
             }
-            // Other data often looks like text in CBOR, whose headers are letters, and a definition of cbor-x looks like
-            // text in MessagePack. Such text is invalid. Old encoders of MessagePack write real bytes as text, though.
+            // Other data often looks like text in CBOR, whose headers are letters, and a definition of cbor-x looks
+            // like text in MessagePack. Such text is invalid UTF-8. That proves nothing in MessagePack without records,
+            // because old encoders write bytes as text.
             let is_invalid_text = |string: &FoundItem| {
                 let header = walk.format.read_header(&mut ByteCursor(&payload[string.start..]));
                 matches!((header, string.item), (Some(Item::Text(_)), Item::Bytes(_)))

@@ -1,7 +1,7 @@
 //! Reads the header of one item of MessagePack, CBOR or an Erlang term, and writes that of a string.
 //!
-//! The npm packages msgpackr and cbor-x write an object as a *record*. The first record with certain field names defines
-//! an ID for them, and later ones in the same message have only that ID and their values:
+//! The npm packages msgpackr and cbor-x write an object as a *record*. The first record with certain field names
+//! defines an ID for them, and later ones in the same message have only that ID and their values:
 //!
 //! | package | first record | later records |
 //! |---|---|---|

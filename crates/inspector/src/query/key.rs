@@ -202,7 +202,7 @@ static IS: &[Choice] = &[
         is_error,
     ),
     choice("heartbeat", "It only shows that the sender is still connected.", |c| c.decoded.is_heartbeat),
-    choice("control", "A Close, Ping or Pong.", |c| c.is(|frame| frame.is_control())),
+    choice("control", "A Close, Ping or Pong.", |c| c.is(Frame::is_control)),
     choice("message", "The last frame of a message, or the only one.", |c| c.is(|frame| frame.message.is_some())),
     choice("sent", "From the client, as in a browser's tools.", |c| c.is(|frame| frame.from == Side::Client)),
     choice("received", "From the server, as in a browser's tools.", |c| c.is(|frame| frame.from == Side::Server)),
