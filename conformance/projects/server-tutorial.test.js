@@ -397,6 +397,16 @@ async function logOutDuringOutage(tutorial) {
 }
 
 /** @param {Tutorial} tutorial */
+async function logOutDuringCut(tutorial) {
+  const bob = await open(tutorial, "bob");
+  await bob.getByText("Online:").waitFor();
+  await bob.route("**/logout", () => {});
+  await bob.getByRole("button", { name: "Log out" }).click();
+  await bob.getByRole("button", { name: "Logout incomplete. Try again" }).waitFor();
+  await bob.close();
+}
+
+/** @param {Tutorial} tutorial */
 async function openAsStranger(tutorial) {
   for (const name of ["李", "a%0Ab", ""]) {
     const page = await open(tutorial, name);
@@ -445,6 +455,7 @@ describe("the tutorial of the standalone server", { concurrency: true }, () => {
       await t.test("the notice of a gap outlasts reconnects, until the user dismisses it", () => keepGapNotice(tutorial));
       await t.test("a logout ends all tabs of one session, and leaves no unsent text", () => logOut(tutorial, ann));
       await t.test("a logout that cannot revoke the tokens says so, and can be repeated", () => logOutDuringOutage(tutorial));
+      await t.test("a logout that gets no response says so", () => logOutDuringCut(tutorial));
       await t.test("an unknown user sees the login, whatever characters the name has", () => openAsStranger(tutorial));
       await ann.close();
       await checkSending(t, browser, adapterFor(tutorial));
