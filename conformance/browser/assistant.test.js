@@ -409,7 +409,7 @@ test("late, repeated and malformed calls change nothing, and each limit is rejec
     ["send", { id: "1", prompt: "Hello" }, "ok"],
     // JSON needs six bytes for this character, so these messages fill the conversation.
     ...Array.from({ length: 11 }, (_, id) => ["send", { id: `long ${id}`, prompt: "\u0001".repeat(4000) }, "ok"]),
-    ["decide", { ...yes, index: -1 }, "phx_error"],
+    ["decide", { ...yes, index: -1 }, "invalid payload"],
   ];
   const got = await replies(await open(server), "conversation:guest:1", calls.map(([event, payload]) => [event, payload]));
   assert.deepEqual(got, ["ok", ...calls.map(([, , reply]) => reply)]);

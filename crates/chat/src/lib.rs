@@ -36,7 +36,7 @@ const REVOKE_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 /// Returns the endpoint of the chat: its socket at `/socket`, with presence and a history for each topic.
 #[must_use]
 pub fn endpoint(config: Config) -> Endpoint {
-    let options = MountOptions::new().with_auth_token(true).with_longpoll(LongPollOptions::new());
+    let options = MountOptions::new().with_longpoll(LongPollOptions::new());
     Endpoint::new(config)
         .socket_with::<CharacterSocket>("/socket", options)
         .with_presence("chat:*", PresenceOptions::new().with_linger(LINGER))
