@@ -220,8 +220,10 @@ fn after_a_signal_only_the_tasks_of_the_application_are_left_at_the_last_broadca
 
 #[test]
 fn after_a_signal_sockets_and_tasks_work_until_the_runtime_of_the_application_ends() {
-    let services: [fn() -> Running; 2] =
-        [|| Server::default().into_service().unwrap().1, || endpoint(&Events::default()).router::<()>().unwrap().1];
+    let services: [fn() -> Running; 2] = [
+        || Server::default().into_service().unwrap().1,
+        || endpoint(&Events::default()).attach(Router::<()>::new()).unwrap().1,
+    ];
     let _alone = SIGNALS.lock();
     for start in services {
         let events = Events::default();
