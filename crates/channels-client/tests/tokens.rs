@@ -215,7 +215,10 @@ impl Run {
                 let socket = socket.clone();
                 tokio::spawn(async move { socket.reauth().await });
             }
-            "role" | "demotion" => channels.extend((0..topics).map(open)),
+            "role" | "demotion" => {
+                channels.iter().for_each(|channel| drop(channel.leave()));
+                channels.extend((0..topics).map(open));
+            }
             _ => self.logout.notify_one(),
         }
         let is_back = self.wait_until_back(topics, limit_seconds).await;

@@ -55,7 +55,7 @@ impl Node {
         let mut subscription = other.handle.subscribe("room:1");
         eventually_async("a broadcast reaches the other node", async || {
             let _ = self.handle.broadcast("room:1", "said", json!({}));
-            timeout(Duration::from_millis(50), subscription.recv()).await.ok()
+            timeout(Duration::from_millis(50), subscription.recv()).await.ok().flatten()
         })
         .await
         .expect("no lag");
