@@ -200,13 +200,7 @@ async function logOut(chat) {
   await second.goto(chat.url);
   await second.evaluate((login) => sessionStorage.setItem("login", login), await first.evaluate(() => `${sessionStorage.getItem("login")}`));
   await second.reload();
-  for (const page of [first, second]) {
-    await lunch(page).getByText("Online:").waitFor();
-    await page.route("**/teams/2/messages", (route) => route.abort());
-    await lunch(page).getByRole("textbox").fill("Unsent");
-    await page.keyboard.press("Enter");
-    await page.keyboard.type("A draft");
-  }
+  for (const page of [first, second]) await writeWithoutNetwork(page, "Unsent");
   let tokenRequests = 0;
   phone.on("request", (request) => /\/(token|refresh)$/.test(request.url()) && tokenRequests++);
 
@@ -222,6 +216,65 @@ async function logOut(chat) {
   await onPhone.shows("Lunch", "ann: Still here");
   assert.equal(tokenRequests, 0);
   for (const page of [first, second, phone]) await page.close();
+}
+
+/** Leaves an unsent message and a draft in a tab, whose requests for this team then fail. @param {Page} page @param {string} text */
+async function writeWithoutNetwork(page, text) {
+  await lunch(page).getByText("Online:").waitFor();
+  await page.route("**/teams/2/messages", (route) => route.abort());
+  await lunch(page).getByRole("textbox").fill(text);
+  await page.keyboard.press("Enter");
+  await page.keyboard.type("A draft");
+}
+
+/** The tab hears nothing from Wingbeat, and its access token has not expired. @param {Chat} chat */
+async function missLogout(chat) {
+  const page = await chat.browser.newPage();
+  let isCut = false;
+  await page.routeWebSocket(/socket/, (client) => {
+    const server = client.connectToServer();
+    server.onMessage((message) => isCut || client.send(message));
+    server.onClose(() => {});
+  });
+  await page.goto(chat.url);
+  const login = page.waitForResponse("**/login");
+  await new Tab(page).logIn("bob");
+  const { access } = await (await login).json();
+  await writeWithoutNetwork(page, "After the logout");
+  isCut = true;
+  await call(chat, access, "POST /logout");
+  for (const line of ["GET /me", "GET /teams/2/messages", "POST /teams/2/token"]) {
+    assert.equal((await request(chat, access, line)).status, 401, line);
+  }
+  await page.unroute("**/teams/2/messages");
+  await page.getByRole("button", { name: "Log in" }).waitFor();
+  assert.deepEqual(await page.evaluate(() => Object.keys(sessionStorage)), []);
+  assert.doesNotMatch(JSON.stringify(await call(chat, chat.ofAnn, "GET /teams/2/messages")), /After the logout/);
+  await page.close();
+}
+
+/** @param {Chat} chat */
+async function outlastLogin(chat) {
+  const page = await chat.browser.newPage();
+  const bob = await enter(page, chat.url, "bob");
+  await writeWithoutNetwork(page, "Before the expiry");
+  const refresh = await shell(chat, [
+    "from chat import views",
+    'token = views.LoginSerializer.get_token(User.objects.get(username="bob"))',
+    "token.set_exp(lifetime=views.timedelta(seconds=-1))",
+    "print(token)",
+  ]).untilPrints(/^ey.+/);
+  await page.route("**/refresh", (route) => route.continue({ postData: { refresh } }), { times: 1 });
+  const expiry = page.waitForResponse("**/refresh");
+  await page.reload();
+  await expiry;
+  await page.getByRole("button", { name: "Log in" }).waitFor();
+  await page.unrouteAll();
+  await bob.logIn("bob");
+  await lunch(page).getByText("Online:").waitFor();
+  assert.equal(await lunch(page).getByRole("textbox").inputValue(), "A draft");
+  await bob.shows("Lunch", "bob: Before the expiry");
+  await page.close();
 }
 
 /** @param {Chat} chat @returns {import("../../kit/sending.js").Adapter} */
@@ -252,6 +305,8 @@ export async function checkSendingInChat(t, browser, site) {
   await t.test("a stored message counts as sent, even if its author is removed before the retry", (t) => removeAfterLostReply(t, chat));
   await t.test("a member who is added again has one draft, and no notice of the removal", () => addWriterAgain(chat));
   await t.test("a logout ends all tabs of one session, and leaves no text behind", () => logOut(chat));
+  await t.test("a tab that has missed the logout can neither read nor send", () => missLogout(chat));
+  await t.test("an expired login keeps the draft and the unsent message for the next one", () => outlastLogin(chat));
   await t.test("a failed login says why, and a reload keeps the login and the draft", () => logInAndReload(chat));
   await t.test("a retry after a crash between the commit and the broadcast notifies the team", () => crashBeforeBroadcast(chat));
   await checkSending(t, browser, adapterFor(chat));

@@ -13,7 +13,7 @@ import { makeClone, Reader } from "../reader.js";
 /** @typedef {Awaited<ReturnType<typeof setUp>>} Site */
 
 const LOG = "info,wingbeat_channels::api=debug";
-const FILES = ["models.py", "views.py", "urls.py", "tests.py", "templates/index.html"];
+const FILES = ["models.py", "authentication.py", "views.py", "urls.py", "tests.py", "templates/index.html"];
 
 /** Follows the page until Django runs. @param {import("node:test").TestContext} t */
 export async function setUp(t) {
