@@ -132,9 +132,10 @@ fn check_topic(name: &str) -> Result<(), String> {
 /// Returns a message without invisible characters, which pasted text often has, and without whitespace at both ends.
 fn clean_message(message: &str) -> Result<String, String> {
     let clean = |letter: char| match letter {
-        // Keep the invisible characters U+200E and U+200F: right-to-left text often has them, and they affect only the
-        // direction of the characters beside them.
-        '\t' | '\u{200e}' | '\u{200f}' => Some(letter),
+        '\t' => Some(letter),
+        // Right-to-left text needs the characters that set a direction: without them, a phone number in it reads
+        // backward. Their effect ends with the message. U+202E isn't among them, because it reverses Latin words.
+        '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202d}' | '\u{2066}'..='\u{2069}' => Some(letter),
         _ if !is_unprintable(letter) => Some(letter),
         // Each kind of line break separates words.
         _ if letter.is_whitespace() => Some('\n'),
@@ -142,7 +143,7 @@ fn clean_message(message: &str) -> Result<String, String> {
     };
     let message: String = message.replace("\r\n", "\n").chars().filter_map(clean).collect();
     let message = message.trim();
-    if message.is_empty() {
+    if message.chars().all(|letter| is_unprintable(letter) || letter.is_whitespace()) {
         return Err("the message is empty".into());
     }
     if message.chars().count() > MAX_MESSAGE_CHARS {
@@ -198,9 +199,24 @@ mod tests {
             ("\u{feff} hy\u{ad}phen\u{200b}", Some("hyphen")),
             ("a\r\nb\rc\u{2028}d", Some("a\nb\nc\nd")),
             ("\u{ad} \u{200b}", None),
+            ("\u{2066} \u{2069}\u{200f}", None),
             ("\u{200f}C++\u{200e} שלום", Some("\u{200f}C++\u{200e} שלום")),
         ] {
             assert_eq!(clean_message(message).ok().as_deref(), expected, "{message:?}");
+        }
+    }
+
+    #[test]
+    fn a_message_keeps_the_invisible_characters_that_its_text_needs() {
+        for message in [
+            "🏴\u{e0067}\u{e0062}\u{e0073}\u{e0063}\u{e0074}\u{e007f}",
+            "🏳\u{fe0f}\u{200d}🌈",
+            "می\u{200c}خواهم",
+            "שלום \u{202a}+972 50 123 4567\u{202c}",
+            "שלום \u{202d}+972 50 123 4567\u{202c}",
+            "اتصل \u{2066}+20 10 1234 5678\u{2069}",
+        ] {
+            assert_eq!(clean_message(message).as_deref(), Ok(message));
         }
     }
 }
