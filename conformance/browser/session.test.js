@@ -184,6 +184,30 @@ for (const [how, secret] of Object.entries({ "keeps the secret": SECRET, "change
   });
 }
 
+test("a tab that returns after a logout and a restart that keeps the secret sends nothing", async (t) => {
+  const { server, ada } = await start(t);
+  const away = await ada.another();
+  await away.page.route("**/session", (route) => route.abort());
+  await away.page.reload();
+  await away.say("Too late.");
+  await away.page.goto("about:blank");
+  await away.page.unrouteAll();
+  await ada.logOut();
+  // A later logout must not replace the first one.
+  await ada.enter("Ada");
+  await ada.logOut();
+  await server.stop("SIGKILL");
+  await server.start();
+  await away.page.goBack();
+  await away.page.getByText("You have logged out. Your unsent messages were discarded.").waitFor();
+  assert.deepEqual(await away.page.evaluate(() => Object.keys(sessionStorage)), []);
+  await away.enter("Ada");
+  await away.say("Again.");
+  await away.reads("Again.");
+  assert.deepEqual(await away.texts(), ["Again."]);
+  assert.deepEqual(away.faults, []);
+});
+
 test("a reload retries failed requests for its token, and a message whose reply was lost appears once", async (t) => {
   const { network, ada, bert, logins } = await start(t);
   await ada.say("Earlier.");

@@ -23,8 +23,6 @@ const topicField = /** @type {HTMLInputElement} */ (find("topic"));
 /** Whether the page is so narrow that the list of topics is behind a button. The style sheet uses the same width. */
 const narrow = matchMedia("(max-width: 47.99rem)");
 
-/** Tells the browser's other windows of a logout. A window without a connection cannot learn of it from the server. */
-const logouts = new BroadcastChannel("wingbeat.logouts");
 const composer = new Composer();
 const idle = new Idle((away) => topics?.setAway(away));
 let session = Session.found();
@@ -120,7 +118,7 @@ function leave(ended, isLogout) {
   showLogin(reason);
   if (!isLogout) return;
   clearSaved();
-  logouts.postMessage(ended.character.id);
+  ended.recordLogout();
 }
 
 /** Tells the user why the login appears, and what happens to unsent messages. @param {boolean} isLogout */
@@ -131,9 +129,14 @@ function explainEnd(isLogout) {
   return "Your session has ended. Please log in again.";
 }
 
-logouts.addEventListener("message", ({ data: id }) => {
-  if (session?.isMine(id)) leave(session, true);
-});
+/** Shows the login if another window has logged out. */
+function checkLogout() {
+  if (session?.hasLoggedOut) leave(session, true);
+}
+
+window.addEventListener("storage", checkLogout);
+// The back button can return to a page that was frozen during the logout.
+window.addEventListener("pageshow", checkLogout);
 
 find("logout").addEventListener("click", async () => {
   const ending = session;
@@ -269,3 +272,4 @@ document.addEventListener("visibilitychange", () => {
 
 if (session) enter(session);
 else showLogin("");
+checkLogout();

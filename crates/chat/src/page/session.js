@@ -4,6 +4,12 @@ import { cachedToken } from "/wingbeat.js";
 
 const TOKEN_KEY = "wingbeat.token";
 const CHARACTER_KEY = "wingbeat.character";
+/**
+ * The key in `localStorage` for the character IDs of the browser's last logouts. The server cannot tell a window that is
+ * offline of a logout, and a restart can make it forget one before a closed tab is restored.
+ */
+const LOGOUTS_KEY = "wingbeat.logouts";
+const MAX_LOGOUTS = 100;
 /** A request that takes longer counts as failed. */
 const TIMEOUT_MS = 15_000;
 
@@ -64,10 +70,26 @@ export class Session {
     if (!ok && status !== 401) throw new Error(`/logout returned ${status}`);
   }
 
+  /** Whether any window of this browser has seen the session's logout. */
+  get hasLoggedOut() {
+    return readLogouts().includes(this.character.id);
+  }
+
+  /** Tells the browser's other windows of the logout, including those that are restored later. */
+  recordLogout() {
+    if (this.hasLoggedOut) return;
+    localStorage.setItem(LOGOUTS_KEY, JSON.stringify([...readLogouts(), this.character.id].slice(-MAX_LOGOUTS)));
+  }
+
   forget() {
     sessionStorage.removeItem(TOKEN_KEY);
     sessionStorage.removeItem(CHARACTER_KEY);
   }
+}
+
+/** @returns {number[]} */
+function readLogouts() {
+  return JSON.parse(localStorage.getItem(LOGOUTS_KEY) ?? "[]");
 }
 
 /** @param {string} path @param {object} body */
