@@ -95,7 +95,7 @@ impl Running {
     /// Returns an error for the first certificate or key that can't be used. That listener and all later ones keep
     /// their old certificates.
     #[cfg(feature = "tls")]
-    pub fn reload_tls(&self) -> Result<(), crate::listen::TlsError> {
+    pub fn reload_tls(&self) -> Result<(), crate::server::tls::TlsError> {
         for tls in self.server.listeners.iter().filter_map(|listener| listener.tls.as_ref()) {
             tls.reload()?;
         }
