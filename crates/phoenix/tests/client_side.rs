@@ -107,3 +107,13 @@ proptest! {
 fn is_v2(server: &dyn Serializer) -> bool {
     (server as &dyn std::any::Any).is::<V2Json>()
 }
+
+#[test]
+fn the_outline_of_a_msgpack_error_does_not_quote_the_frame() {
+    let error = |frame: &[u8]| wingbeat_phoenix::Serializer::decode_binary(&Msgpack, frame, &mut Vec::new()).map(drop);
+    let quoting = error(b"\xa6secret").unwrap_err();
+    assert!(quoting.to_string().contains("secret"), "{quoting}");
+    assert_eq!(quoting.outline(), "not a message: MessagePack of another shape");
+    let truncated = error(b"").unwrap_err();
+    assert_eq!(truncated.outline(), truncated.to_string());
+}
