@@ -9,14 +9,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use wingbeat_channels::fuzzing::EXTENSION_EVENT;
-use wingbeat_channels::hooks::shard_presence;
+use wingbeat_channels::fuzzing::{EXTENSION_EVENT, set_read_buffer_bytes, shard_presence};
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Envelope, Inbound, Leases};
 use wingbeat_channels::testing::TestEndpoint;
 use wingbeat_channels::{Adapter, Config, ConnectInfo, Endpoint, Outcome, Params, Refusal, Routes, Socket, Topic};
 use wingbeat_phoenix::PayloadRef;
 use wingbeat_rooms::{Member, Room, RoomChannel, RoomContext, RoomError, RoomOptions, WithRoom};
-use wingbeat_transport::hooks::set_read_buffer_bytes;
 
 /// The most steps that are taken from one input. More steps could outlast the client's idle timeout.
 const MAX_STEPS: usize = 16;

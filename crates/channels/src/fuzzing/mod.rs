@@ -11,4 +11,5 @@ pub use self::envelope::envelope;
 pub use self::event_id::event_id;
 pub use self::log_control::log_control;
 pub use self::piece::piece;
-pub use crate::hooks::EXTENSION_EVENT;
+pub use crate::hooks::{EXTENSION_EVENT, shard_presence};
+pub use wingbeat_transport::hooks::set_read_buffer_bytes;
