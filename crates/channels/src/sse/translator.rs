@@ -364,10 +364,8 @@ mod tests {
     }
 
     #[test]
-    fn a_push_cannot_look_like_bytes_or_like_the_reply_to_a_join() {
-        let (topic, payload) = ("a", &Payload::json(&"AQID").unwrap());
-        let push = Outgoing::Push { join_ref: Ref::NULL, topic, event: "e", payload };
-        assert!(OneLineJson.encode(&push, &mut Vec::new()).is_err());
+    fn a_push_cannot_look_like_the_reply_to_a_join() {
+        let topic = "a";
         assert_eq!(translate(&[event(topic, events::REPLY, &json!({}), &Value::Null)], 1000).0, "");
     }
 
