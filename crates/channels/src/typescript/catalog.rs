@@ -120,7 +120,7 @@ fn payloads(schemas: &mut Schemas, of: RustType, route: &str) -> Result<ShapeFie
 /// As [`payloads`], for the events that the server sends, which always have a payload.
 fn sent_payloads(schemas: &mut Schemas, of: RustType, route: &str) -> Result<ShapeFields, TypesFault> {
     let mut payloads = payloads(schemas, of, route)?;
-    for (_, payload) in &mut payloads {
+    for payload in payloads.values_mut() {
         payload.is_optional = false;
     }
     Ok(payloads)
