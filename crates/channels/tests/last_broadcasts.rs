@@ -47,7 +47,7 @@ impl Socket for User {
     }
 }
 
-/// Broadcasts `bye` in a `terminate` that waits.
+/// Waits before it broadcasts each pushed event, and before it broadcasts `bye` in `terminate`.
 struct Leaver;
 
 impl Channel for Leaver {
@@ -58,7 +58,9 @@ impl Channel for Leaver {
         Ok(Self.into())
     }
 
-    async fn handle_in(&mut self, _: RawEvent, _: &mut Context<Self>) -> Outcome {
+    async fn handle_in(&mut self, event: RawEvent, cx: &mut Context<Self>) -> Outcome {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        cx.broadcast(&event.event, event.payload);
         Outcome::NoReply
     }
 
@@ -108,6 +110,7 @@ async fn every_way_to_start_and_to_end_flushes_what_terminate_broadcasts() {
     for way in ["start", "into_service", "attach"] {
         for end in ["drain", "shutdown", "dropped drain"] {
             let (endpoint, _other, mut heard) = two_nodes();
+            let mut own = endpoint.handle().subscribe(TOPIC);
             let (mut running, address) = start(way, endpoint).await;
             let mut client = Client::connect(address, "/socket/websocket?vsn=2.0.0");
             client.join("1", TOPIC);
@@ -121,8 +124,34 @@ async fn every_way_to_start_and_to_end_flushes_what_terminate_broadcasts() {
                 }
             }
             assert!(has_heard_bye(&mut heard), "{way}, {end}");
+            assert!(has_heard_bye(&mut own), "{way}, {end}: the node's own subscription");
             leaving.join().expect("the client got a Close");
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_subscription_ends_only_after_the_running_and_queued_callbacks_and_terminate() {
+    for pushes in [&[][..], &["running"], &["running", "queued"]] {
+        let endpoint = TestEndpoint::start(Endpoint::new(Config::new()).socket::<User>("/socket"));
+        let mut subscription = endpoint.handle().subscribe(TOPIC);
+        let (finish, mut finished) = tokio::sync::oneshot::channel();
+        endpoint.handle().spawn(async move {
+            let mut events = Vec::new();
+            while let Some(next) = subscription.recv().await {
+                events.push(next.expect("no lag").event().to_owned());
+            }
+            finish.send(events).expect("the test waits");
+        });
+        let socket = endpoint.connect::<User>(json!({})).await.expect("a socket");
+        let (_, channel) = socket.join(TOPIC, json!({})).await.expect("a channel");
+        for event in pushes {
+            channel.push(event, json!({}));
+        }
+        endpoint.run(tokio::time::sleep(Duration::from_millis(1))).await;
+
+        endpoint.drain(Drain::default()).await;
+        assert_eq!(finished.try_recv().expect("the subscription has ended"), [pushes, &["bye"]].concat());
     }
 }
 

@@ -18,17 +18,19 @@ use super::last_work::{LastWork, QueuedWork};
 use super::outcome::Outcome;
 use super::right::AccessRight;
 use crate::callback::{discard, within};
+use crate::delivery::SubscriptionsGuard;
 use crate::socket::WeakClient;
 
 /// How long after the end of its connection a channel may begin queued callbacks, unless the grace period is longer.
 const MAX_QUEUE_TIME: Duration = Duration::from_secs(60);
 
-/// How long each of the last callbacks of one channel may run, with a guard that makes a shutdown wait for them.
+/// How long each of the last callbacks of one channel may run, with guards that make a shutdown wait for them.
 #[derive(Clone)]
 pub(crate) struct ShutdownGrace {
     pub(crate) period: Duration,
     pub(crate) topic: Topic,
     pub(crate) guard: TaskGuard,
+    pub(crate) _subscriptions: SubscriptionsGuard,
     pub(crate) client: WeakClient,
 }
 

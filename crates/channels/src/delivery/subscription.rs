@@ -10,6 +10,7 @@ use std::task::{Context, Poll, Waker};
 
 use futures_util::{Stream, StreamExt as _};
 use parking_lot::{Mutex, RwLock};
+use tokio::sync::watch;
 use wingbeat_phoenix::Topic;
 use wingbeat_transport::workers::Workers;
 
@@ -47,10 +48,12 @@ const MAX_BYTES: usize = 16 << 20;
 /// and `recv` reports how many were dropped.
 ///
 /// # Shutdown
-/// Once a drain or shutdown has [closed](wingbeat_transport::workers::Workers::closed) the connections, a subscription
-/// receives no new broadcasts, not even from tasks or rooms that are still finishing. It returns the ones in its
-/// buffer, and then ends. A subscription that you create after that point ends immediately. So neither a task nor an
-/// HTTP response that reads a subscription delays the shutdown.
+/// During a drain or shutdown, a subscription receives broadcasts until the connections have closed and the last
+/// callbacks of their channels have finished, including `terminate`. It then returns the ones in its buffer, and ends.
+/// A subscription that you create after that point ends immediately. So neither a task nor an HTTP response that waits
+/// on a subscription delays the shutdown.
+///
+/// A subscription doesn't wait for tasks or rooms that are still finishing, so it can miss their last broadcasts.
 ///
 /// # Send only the newest message
 /// This task throttles a busy topic by forwarding only its newest broadcast every 2 seconds. Spawn it on each node. It
@@ -230,6 +233,14 @@ impl QueuedBroadcasts {
 pub(crate) struct Subscribers {
     count: AtomicUsize,
     table: RwLock<SubscriptionTable>,
+    /// Has one receiver for each [`SubscriptionsGuard`].
+    guards: watch::Sender<()>,
+}
+
+/// Keeps a shutdown from ending the subscriptions, because a channel's callback may still broadcast.
+#[derive(Clone)]
+pub(crate) struct SubscriptionsGuard {
+    _receiver: watch::Receiver<()>,
 }
 
 #[derive(Default)]
@@ -262,12 +273,17 @@ impl Subscribers {
         table.broker = Some(Arc::downgrade(broker));
     }
 
-    /// Returns a task that ends all subscriptions once `workers` have closed their connections. It also ends them if
-    /// it is dropped, which happens when its worker stops without a shutdown.
+    pub(crate) fn guard(&self) -> SubscriptionsGuard {
+        SubscriptionsGuard { _receiver: self.guards.subscribe() }
+    }
+
+    /// Returns a task that ends all subscriptions once `workers` have closed their connections and no guard is left. It
+    /// also ends them if it is dropped, which happens when its worker stops without a shutdown.
     pub(crate) fn end_at_shutdown(self: &Arc<Self>, workers: Workers) -> impl Future<Output = ()> + use<> {
         let ending = EndOnDrop(self.clone());
         async move {
             workers.closed().await;
+            ending.0.guards.closed().await;
             drop(ending);
         }
     }

@@ -325,6 +325,7 @@ impl OpenSocket<'_> {
             period: self.client.mounted.options.shutdown_grace,
             topic: topic.clone(),
             guard,
+            _subscriptions: self.pubsub().guard_subscriptions(),
             client: self.socket.downgrade(),
         }
     }

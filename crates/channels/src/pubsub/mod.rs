@@ -46,7 +46,7 @@ pub use crate::cluster::{
 };
 use crate::cluster::{Cluster, Extension, MemberCount, Subsystem, Surveys, UserSurvey, background};
 pub use crate::delivery::{Broadcast, Delivery, Intercepted, Lagged, SubscriberId, Subscription, View};
-use crate::delivery::{BroadcastContext, Interest, MemberId, TopicBroker};
+use crate::delivery::{BroadcastContext, Interest, MemberId, SubscriptionsGuard, TopicBroker};
 use crate::history::History;
 use crate::serializers::Serializers;
 use crate::telemetry::Telemetry;
@@ -254,6 +254,10 @@ impl PubSub {
 
     pub(crate) fn subscribe(&self, topic: Topic) -> Subscription {
         Subscription::new(self.local.subscribers.clone(), topic)
+    }
+
+    pub(crate) fn guard_subscriptions(&self) -> SubscriptionsGuard {
+        self.local.subscribers.guard()
     }
 
     /// Creates the empty list of the topics that the channel `me` subscribes to besides its own.

@@ -92,7 +92,7 @@ impl Recipient {
         self.0.post(WorkerEvent::Snapshot(self.clone())).is_ok()
     }
 
-    /// Sends `event` to this client only. The payload is an object or bytes.
+    /// Sends `event` to this client only.
     pub fn push(&self, event: &str, payload: Payload) {
         let broadcast = self.0.local.new_broadcast(self.0.topic.clone(), event, payload, None);
         if self.0.post(WorkerEvent::Push(self.clone(), broadcast)) == Err(SendError::Busy) {
@@ -280,7 +280,7 @@ impl Joiners {
     }
 }
 
-/// Delivers a broadcast of a room on this node. The payload is an object or bytes.
+/// Delivers a broadcast of a room on this node.
 pub(crate) fn fan_out_change(
     local: &LocalDelivery,
     topic: &Topic,
