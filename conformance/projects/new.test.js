@@ -122,6 +122,38 @@ if (process.env.ONLY !== "talk") {
     assert.deepEqual(await ada.locator("#messages span, #unsent span").allTextContents(), ["Accepted", "Kept"]);
   });
 
+  test("a logout ends its session in every tab, and no other session", async (t) => {
+    const program = await Project.start(t, FOLDER);
+    const [ada, phone] = [await open(program), await open(program)];
+    /** @type {string[]} */
+    const urls = [];
+    ada.on("websocket", (socket) => urls.push(socket.url()));
+    for (const page of [ada, phone]) {
+      await enter(page, "Ada");
+      await shows(page, "Connected");
+    }
+    const stored = await ada.evaluate(() => ({ ...sessionStorage }));
+    assert.deepEqual(urls.map((url) => url.includes("token")), [false]);
+
+    // A duplicated tab starts with a copy of the session storage.
+    const duplicate = await open(program);
+    const restore = async () => {
+      await duplicate.evaluate((stored) => void Object.assign(sessionStorage, stored), stored);
+      await duplicate.reload();
+    };
+    const isLoggedOut = () => duplicate.getByRole("alert").getByText("Your login has expired.").waitFor();
+    await restore();
+    await shows(duplicate, "Connected");
+    await ada.getByRole("button", { name: "Log out" }).click();
+    await isLoggedOut();
+    await restore();
+    await isLoggedOut();
+
+    await enter(ada, "Ada");
+    await say(phone, "Still here");
+    await reads(ada, "Still here");
+  });
+
   test("a logout leaves no unsent text behind, whatever characters the name has", async (t) => {
     const program = await Project.start(t, FOLDER);
     const page = await open(program);
@@ -134,6 +166,7 @@ if (process.env.ONLY !== "talk") {
     await page.getByRole("button", { name: "Log out" }).click();
     assert.deepEqual(await page.evaluate(() => Object.keys(sessionStorage)), []);
     assert.equal(await page.locator("#message").inputValue(), "");
+    await page.getByRole("alert").getByText("The server did not confirm the logout").waitFor();
   });
 
   test("messages and names have their own direction, and stay in their place", async (t) => {

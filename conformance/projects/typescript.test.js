@@ -91,7 +91,9 @@ async function meet(url) {
   await reads(ada, "Good evening");
   await say(ada, "Welcome");
   await reads(bob, "Welcome");
+  const logout = ada.waitForResponse("**/logout");
   await ada.getByRole("button", { name: "Log out" }).click();
+  assert.equal((await logout).status(), 204);
   await sees(bob, ["Bob"]);
   return bob;
 }
@@ -110,7 +112,8 @@ test("the page works through the proxy for development, which keeps the check of
   const bob = await meet(url);
   const token = await bob.evaluate(() => sessionStorage.getItem("token"));
   const poll = async (/** @type {string} */ origin) => {
-    const response = await fetch(`${url}/socket/longpoll?vsn=2.0.0&token=${token}`, { headers: { origin } });
+    const headers = { origin, "x-phoenix-authtoken": token ?? "" };
+    const response = await fetch(`${url}/socket/longpoll?vsn=2.0.0`, { headers });
     return response.ok ? (await response.json()).status : response.status;
   };
   // 410 comes with the token of a new session.
@@ -128,7 +131,7 @@ test("one command builds a server that contains the page", async (t) => {
   const ada = await arrive(program.url, "Ada");
   const reasons = await ada.evaluate(async (client) => {
     const { Socket } = await import(client);
-    const socket = new Socket("/socket", { params: { token: sessionStorage.getItem("token") } });
+    const socket = new Socket("/socket", { authToken: sessionStorage.getItem("token") });
     socket.connect();
     const own = socket.channel("chat:Ada");
     own.join();

@@ -52,6 +52,7 @@ const RESERVED_NAMES: &[&str] = &[
     "fn",
     "for",
     "gen",
+    "getrandom",
     "if",
     "impl",
     "in",

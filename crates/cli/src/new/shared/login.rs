@@ -1,4 +1,4 @@
-//! The login route, which returns a token for the socket.
+//! The login route, which returns a token for the socket, and the logout route, which revokes it.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -12,7 +12,10 @@ use crate::user_socket::{self, User};
 const MAX_NAME_CHARS: usize = 24;
 
 pub fn router(endpoint: EndpointHandle) -> Router {
-    Router::new().route("/login", post(login).with_state(endpoint))
+    Router::new()
+        .route("/login", post(login))
+        .route("/logout", post(logout))
+        .with_state(endpoint)
 }
 
 /// Accepts `{"name"}` and returns `{"token"}`. This example accepts any name; check a password here in your app.
@@ -28,5 +31,20 @@ async fn login(State(endpoint): State<EndpointHandle>, Json(user): Json<User>) -
             let refusal = json!({ "reason": error.to_string() });
             (StatusCode::INTERNAL_SERVER_ERROR, Json(refusal)).into_response()
         }
+    }
+}
+
+/// Ends the session of the token in the body, in every tab. The user's other sessions stay connected.
+async fn logout(State(endpoint): State<EndpointHandle>, token: String) -> StatusCode {
+    let Ok(token) = user_socket::verify(endpoint.tokens(), Some(&token)) else {
+        return StatusCode::NO_CONTENT; // the server already rejects this token
+    };
+    let Some(session) = token.validity.session() else {
+        return StatusCode::BAD_REQUEST;
+    };
+    let id = token.data.socket_id();
+    match endpoint.revoke_session(&id, session).await {
+        Ok(()) => StatusCode::NO_CONTENT,
+        Err(_) => StatusCode::SERVICE_UNAVAILABLE,
     }
 }

@@ -36,6 +36,10 @@ fn endpoint(config: Config) -> Endpoint<RecentIds> {
         .with_told_refusals(true);
     Endpoint::new(config)
         .with_state(RecentIds::new())
+        .with_revocations(user_socket::MAX_AGE)
+        // After a restart, a copy of a logged-out token works again. Before you deploy, enable the
+        // "state-file" feature and replace this line with `.with_state_file("wingbeat.db")`.
+        .with_revocations_in_memory()
         // Keeps recent messages for clients that reload or reconnect.
         .with_history("chat:*", History::new())
         .socket_with::<UserSocket>("/socket", options)

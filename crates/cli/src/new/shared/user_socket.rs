@@ -1,11 +1,12 @@
 //! The user socket, which authenticates users with a signed token.
 
+use std::error::Error;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use wingbeat::RecentIds;
 use wingbeat::prelude::*;
-use wingbeat::token::{SignError, SignOptions, Tokens, VerifyOptions};
+use wingbeat::token::{Dated, SignOptions, TokenError, Tokens, VerifyOptions};
 
 use crate::chat_channel::ChatChannel;
 
@@ -13,11 +14,18 @@ use crate::chat_channel::ChatChannel;
 const SALT: &str = "user socket";
 
 /// Tokens are valid for two weeks, after which the user has to log in again.
-const MAX_AGE: Duration = Duration::from_secs(14 * 24 * 60 * 60);
+pub const MAX_AGE: Duration = Duration::from_secs(14 * 24 * 60 * 60);
 
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 pub struct User {
     pub name: String,
+}
+
+impl User {
+    /// Identifies a user's connections: `EndpointHandle::disconnect("users:ada")` closes all of them.
+    pub fn socket_id(&self) -> String {
+        format!("users:{}", self.name)
+    }
 }
 
 /// A single user connection. The server compares it with the socket of a renewed token.
@@ -36,23 +44,28 @@ impl Socket for UserSocket {
 {{typescript}}            .with_types(ChatChannel::types());
     }
 
-    /// Rejects clients without a valid token, and closes the connection when the token expires. The page then
-    /// reconnects, is rejected, and shows the login form.
-    async fn connect(params: &Params, cx: &ConnectInfo<RecentIds>) -> Result<Self, Refusal> {
-        let tokens = cx.tokens();
-        let token = tokens.verify_dated(SALT, params.get("token"), VerifyOptions::DEFAULT)?;
+    /// Rejects clients without a valid token, and closes the connection when the token expires or is revoked.
+    /// The page then reconnects, is rejected, and shows the login form.
+    async fn connect(_: &Params, cx: &ConnectInfo<RecentIds>) -> Result<Self, Refusal> {
+        let token = verify(cx.tokens(), cx.auth_token())?;
         cx.login(&token.validity, Self { user: token.data })
     }
 
-    /// Identifies a user's connections: `EndpointHandle::disconnect("users:ada")` closes all of them.
     fn id(&self) -> Option<String> {
-        Some(format!("users:{}", self.user.name))
+        Some(self.user.socket_id())
     }
 }
 
-/// Signs a token. Call this only after the user has logged in.
-pub fn sign(tokens: &Tokens, user: &User) -> Result<String, SignError> {
-    tokens.sign_with(SALT, user, SignOptions::DEFAULT.with_max_age(MAX_AGE))
+/// Signs a token for a new session. Call this only after the user has logged in.
+pub fn sign(tokens: &Tokens, user: &User) -> Result<String, Box<dyn Error>> {
+    let session = getrandom::u64()?.to_string();
+    let options = SignOptions::DEFAULT.with_max_age(MAX_AGE);
+    Ok(tokens.sign_with(SALT, user, options.with_session(&session))?)
+}
+
+/// Checks a token's signature and age. `cx.login` checks whether it was revoked.
+pub fn verify(tokens: &Tokens, token: Option<&str>) -> Result<Dated<User>, TokenError> {
+    tokens.verify_dated(SALT, token, VerifyOptions::DEFAULT)
 }
 
 #[cfg(test)]
@@ -69,8 +82,8 @@ mod tests {
         let options = SignOptions::DEFAULT.with_max_age(max_age);
         let user = json!({ "name": "ada" });
         let token = endpoint.handle().tokens().sign_with(SALT, &user, options);
-        let params = json!({ "token": token.unwrap() });
-        let ada = endpoint.connect::<UserSocket>(params).await.unwrap();
+        let connecting = endpoint.connecting::<UserSocket>();
+        let ada = connecting.auth_token(&token.unwrap()).await.unwrap();
         assert!(timeout(max_age / 2, ada.closed()).await.is_err());
         assert!(timeout(max_age, ada.closed()).await.is_ok());
     }

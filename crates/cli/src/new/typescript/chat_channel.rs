@@ -129,16 +129,16 @@ mod tests {
             name: name.to_owned(),
         };
         let token = user_socket::sign(endpoint.handle().tokens(), &user).unwrap();
-        let params = json!({ "token": token });
-        endpoint.connect::<UserSocket>(params).await.unwrap()
+        let connecting = endpoint.connecting::<UserSocket>();
+        connecting.auth_token(&token).await.unwrap()
     }
 
     #[tokio::test(start_paused = true)]
     async fn strangers_do_not_come_in() {
         let endpoint = endpoint();
-        for params in [json!({}), json!({ "token": "made up" })] {
-            assert!(endpoint.connect::<UserSocket>(params).await.is_err());
-        }
+        let connecting = || endpoint.connecting::<UserSocket>();
+        assert!(connecting().await.is_err());
+        assert!(connecting().auth_token("made up").await.is_err());
     }
 
     #[tokio::test(start_paused = true)]

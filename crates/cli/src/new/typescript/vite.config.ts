@@ -9,7 +9,7 @@ export default defineConfig(({ mode }) => {
       // set `changeOrigin`, or write a target as a plain string, which sets it.
       proxy: {
         "/socket/": { target, ws: true },
-        "^/login$": { target },
+        "^/(login|logout)$": { target },
       },
     },
   };

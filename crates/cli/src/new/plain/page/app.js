@@ -53,10 +53,10 @@ function enter() {
   find("message").focus();
   showStatus("Connecting");
 
-  const opened = new Socket("/socket", { params: { token: sessionStorage.getItem("token") } });
+  const opened = new Socket("/socket", { authToken: sessionStorage.getItem("token") });
   opened.onClose(({ code }) => {
     if (socket !== opened) return; // logged out
-    // The token was rejected because it has expired or the server's secret has changed.
+    // The token was rejected because it has expired, another tab has logged out, or the server's secret has changed.
     if (code === 4403) logout("Your login has expired. Please enter your name again.");
     // After any other close, the socket reconnects and the channel rejoins automatically.
     else showStatus("Reconnecting");
@@ -156,11 +156,15 @@ find("login").addEventListener("submit", async (event) => {
     if (!socket) showLogin(error.message);
   }
 });
-find("logout").addEventListener("click", () => {
+find("logout").addEventListener("click", async () => {
+  // With `keepalive`, the request survives if the user closes the tab.
+  const request = fetch("/logout", { method: "POST", body: sessionStorage.getItem("token"), keepalive: true });
   logout();
   // After an expired login, the user's text waits for the next login. After a logout, it must not stay behind.
   sessionStorage.clear();
   find("message").value = "";
+  const response = await request.catch(() => null);
+  if (response?.status !== 204 && !socket) showLogin("The server did not confirm the logout, so other tabs may still be logged in.");
 });
 
 find("loading").hidden = true;

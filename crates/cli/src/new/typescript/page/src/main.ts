@@ -15,10 +15,10 @@ let queue: SendQueue<{ message: string }> | null = null;
 function enter(token: string, name: string) {
   view.showChat();
   view.showStatus("Connecting");
-  const opened = new Socket<Routes>("/socket", { params: { token }, longPollFallbackMs: 2500 });
+  const opened = new Socket<Routes>("/socket", { authToken: token, longPollFallbackMs: 2500 });
   opened.onClose(({ code, reason }) => {
     if (socket !== opened) return; // logged out
-    // The token was rejected because it has expired or the server's secret has changed.
+    // The token was rejected because it has expired, another tab has logged out, or the server's secret has changed.
     // WebSockets report this in the close code, long polling in the reason.
     if (code === 4403 || reason === "forbidden") logout("Your login has expired. Please enter your name again.");
     // After any other close, the socket reconnects and the channel rejoins automatically.
@@ -111,11 +111,15 @@ view.loginForm.addEventListener("submit", async (event) => {
     if (!socket) view.showLogin(error instanceof Error ? error.message : String(error));
   }
 });
-view.logoutButton.addEventListener("click", () => {
+view.logoutButton.addEventListener("click", async () => {
+  // With `keepalive`, the request survives if the user closes the tab.
+  const request = fetch("/logout", { method: "POST", body: sessionStorage.getItem("token"), keepalive: true });
   logout();
   // After an expired login, the user's text waits for the next login. After a logout, it must not stay behind.
   sessionStorage.clear();
   view.messageInput.value = "";
+  const response = await request.catch(() => null);
+  if (response?.status !== 204 && !socket) view.showLogin("The server did not confirm the logout, so other tabs may still be logged in.");
 });
 
 const token = sessionStorage.getItem("token");
