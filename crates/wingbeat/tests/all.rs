@@ -6,6 +6,7 @@ mod examples;
 mod gateway;
 mod gossip;
 mod login;
+mod private_chat;
 #[cfg(unix)]
 mod process;
 mod shared_types;
