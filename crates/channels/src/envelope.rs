@@ -88,17 +88,24 @@ impl Envelope {
         payload: PayloadRef<'_>,
         max_bytes: usize,
     ) -> Result<Bytes, TooLarge> {
-        let bytes = Self::size(origin, topic, event, payload);
-        let (kind, payload) = match payload {
-            PayloadRef::Json(json) => (JSON, json.get().as_bytes()),
-            PayloadRef::Binary(bytes) => (BINARY, bytes),
-        };
-        TooLarge::check("an envelope", bytes, max_bytes)?;
+        TooLarge::check("an envelope", Self::size(origin, topic, event, payload), max_bytes)?;
+        match payload {
+            PayloadRef::Json(json) => Self::write(JSON, origin, topic, event, json.get().as_bytes()),
+            PayloadRef::Binary(bytes) => Self::write(BINARY, origin, topic, event, bytes),
+        }
+    }
+
+    /// Encodes a broadcast that comes from the broker itself. Its JSON is checked when the envelope is decoded.
+    pub(crate) fn encode_from_broker(topic: &str, event: &str, json: &[u8]) -> Result<Bytes, TooLarge> {
+        Self::write(JSON, "", topic, event, json.trim_ascii())
+    }
+
+    fn write(kind: u8, origin: &str, topic: &str, event: &str, payload: &[u8]) -> Result<Bytes, TooLarge> {
         let too_large = |what, text: &str, max| TooLarge { what, bytes: text.len(), max };
         let origin_len =
             u8::try_from(origin.len()).map_err(|_| too_large("a node's name", origin, usize::from(u8::MAX)))?;
 
-        let mut output = Vec::with_capacity(bytes);
+        let mut output = Vec::with_capacity(Self::size(origin, topic, event, PayloadRef::Binary(payload)));
         output.extend_from_slice(&[VERSION, kind, origin_len]);
         output.extend_from_slice(origin.as_bytes());
         for (what, text) in [("a topic", topic), ("an event", event)] {

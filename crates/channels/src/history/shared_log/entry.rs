@@ -14,8 +14,6 @@
 use std::time::{Duration, SystemTime};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
-use serde_json::value::RawValue;
-use wingbeat_phoenix::PayloadRef;
 
 use super::broker::LogEntry;
 use crate::delivery::Author;
@@ -130,10 +128,7 @@ impl LogEntry {
         let message = |&[topic, event, json]: &[&[u8]; 3]| {
             let topic = String::from_utf8_lossy(topic);
             let event = String::from_utf8_lossy(event);
-            // Malformed JSON becomes `null`. The node that decodes the envelope refuses and logs every payload that is no
-            // object.
-            let payload = PayloadRef::Json(serde_json::from_slice(json).unwrap_or(RawValue::NULL));
-            let envelope = Envelope::encode("", &topic, &event, payload, usize::MAX);
+            let envelope = Envelope::encode_from_broker(&topic, &event, json);
             envelope
                 .map_or_else(|_| LogMessage::loss_report(), |envelope| LogMessage { author: None, sent_at, envelope })
         };
