@@ -165,7 +165,8 @@ fn check_text(payload: Payload, is_kept: bool) -> Result<Payload, BroadcastRefus
         #[serde(borrow, default)]
         meta: Option<&'a RawValue>,
     }
-    let text = payload.as_json().ok_or(BroadcastRefusal::Unreadable)?;
+    // serde would also read the fields from an array.
+    let text = payload.as_json().filter(|text| text.starts_with('{')).ok_or(BroadcastRefusal::Unreadable)?;
     let TextFields { persist, meta, .. } = from_json(text).map_err(|_| BroadcastRefusal::Unreadable)?;
     if !is_kept && persist.as_ref().is_some_and(is_wanted) {
         return Err(BroadcastRefusal::Persist);

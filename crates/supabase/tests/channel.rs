@@ -457,6 +457,7 @@ async fn broadcasts_need_an_event_and_lose_other_fields() {
     let channel = join(&socket, "a", json!({ "broadcast": { "ack": true, "self": true } })).await;
     for (said, reason) in [
         (json!({}), "invalid_payload"),
+        (json!(["e"]), "invalid_payload"),
         (json!({ "type": "broadcast", "event": 7, "payload": {} }), "invalid_payload"),
         (
             json!({ "event": "e", "payload": {}, "persist": true }),
