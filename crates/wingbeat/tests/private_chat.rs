@@ -70,7 +70,7 @@ impl Channel for Chat {
             Push::Say { text } => cx.broadcast("said", json!({ "from": cx.socket().user, "text": text })),
             Push::Mute { user } => {
                 self.muted.insert(user);
-                cx.push("muted", &self.muted);
+                cx.push("muted", json!({ "users": self.muted }));
             }
         }
         Outcome::ok(())
@@ -100,13 +100,13 @@ async fn a_chat_keeps_its_state_through_an_unknown_event_and_a_renewal_until_the
     assert_push!(chat, "presence_state", { "bob": {} });
 
     chat.push("mute", json!({ "user": "bob" }));
-    assert_push!(chat, "muted", ["bob"]);
+    assert_push!(chat, "muted", { "users": ["bob"] });
     let push = chat.push("wave", json!({}));
     assert_reply!(chat, push, "error", { "reason": "unknown event" });
     let renewed = token("ann");
     ann.reauth(json!({}), Some(&renewed)).await.unwrap();
     chat.push("mute", json!({ "user": "ann" }));
-    assert_push!(chat, "muted", ["ann", "bob"]);
+    assert_push!(chat, "muted", { "users": ["ann", "bob"] });
 
     endpoint.run(endpoint.handle().revoke_session("ann", "1")).await.unwrap();
     ann.closed().await;
