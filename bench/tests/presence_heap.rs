@@ -12,8 +12,8 @@ use wingbeat_bench::load::frame::{Opcode, client_frame, read_server_frame};
 use wingbeat_bench::load::target::Target;
 use wingbeat_bench::process::raise_open_files;
 use wingbeat_channels::{
-    Channel, Config, ConnectInfo, Context, Delivery, Endpoint, EndpointHandle, Intercepted, Joined, Outcome, Params,
-    Payload, PresenceOptions, RawEvent, Refusal, Reply, Routes, Socket, Topic, not_found,
+    Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, Outcome, Params, Payload, PresenceOptions,
+    RawEvent, Refusal, Reply, Routes, Socket, Topic, not_found,
 };
 
 use crate::stillness::{Clock, heap_bytes};
@@ -51,10 +51,9 @@ impl Channel for Room {
     type Socket = User;
     type In = RawEvent;
 
-    const INTERCEPT: &'static [&'static str] = &["presence_diff"];
-
     async fn join(_: &Topic, _: Payload, _: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
-        Ok(Self.into())
+        // Output for 1,500 clients that do not read would count as heap memory.
+        Ok(Joined::from(Self).deaf_to(&["presence_diff"]))
     }
 
     /// Uses the name of the pushed event as the key of the presence to track.
@@ -64,11 +63,6 @@ impl Channel for Room {
             key => drop(cx.track(key, event.payload).expect("there is space")),
         }
         Reply::status("ok").into()
-    }
-
-    /// Drops the diffs, because output for 1,500 clients that do not read would count as heap memory.
-    async fn handle_out(&mut self, _: &Intercepted, _: &mut Context<Self>) -> Delivery {
-        Delivery::Drop
     }
 }
 
