@@ -1,9 +1,9 @@
 //! What several targets share: a connection that gets its input in pieces, as from a transport, and a configuration of
 //! compression from two bytes of the input. The seeds of these targets depend on the meaning of the two bytes.
 
+use wingbeat_transport::fuzzing::compress_from;
 use wingbeat_websocket::deflate::{DeflateConfig, DeflateParams, DeflatePool};
 use wingbeat_websocket::handshake::Extension;
-use wingbeat_websocket::hooks::compress_from;
 use wingbeat_websocket::{Connection, Limits, ProtocolError, Received, Role};
 
 /// A client with a constant masking key. Only for tests.

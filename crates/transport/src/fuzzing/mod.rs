@@ -3,5 +3,7 @@
 mod intake;
 mod proxies;
 
+pub use wingbeat_websocket::hooks::compress_from;
+
 pub use self::intake::intake;
 pub use self::proxies::proxies;
