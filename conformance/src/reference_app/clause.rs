@@ -1,8 +1,8 @@
 //! Crashes a channel where the recorded Phoenix app crashes. Wingbeat itself replies with an error to a push that does
 //! not parse, and sends a payload of any shape.
 
-use wingbeat_channels::hooks::{FromEvent, Name, PayloadRef};
 use wingbeat_channels::{Outcome, PayloadError, Reason};
+use wingbeat_phoenix::{FromEvent, Name, PayloadRef};
 
 /// An event of the type `T`, or `None` if no function clause of the Phoenix app would match the push.
 pub(super) struct Clause<T>(pub(super) Option<T>);

@@ -8,10 +8,8 @@ use std::sync::{Arc, Weak};
 use std::time::SystemTime;
 
 use wingbeat_base::{ExpiryTime, wall_time, warn_throttled};
-pub use wingbeat_phoenix::{FromEvent, Name, PayloadRef};
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 use wingbeat_transport::SendError;
-
 pub use wingbeat_transport::hooks::{QueueAccount, QueueCharge, ServerMemory};
 use wingbeat_transport::observer::Redaction;
 
