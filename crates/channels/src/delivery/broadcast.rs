@@ -29,7 +29,7 @@ use crate::telemetry::Telemetry;
 /// let mut orders = endpoint.subscribe("orders:7");
 /// endpoint.broadcast("orders:7", "paid", json!({ "cents": 1250 }))?;
 ///
-/// let broadcast: Broadcast = orders.recv().await?;
+/// let broadcast: Broadcast = orders.recv().await.expect("the server is running")?;
 /// assert_eq!(broadcast.topic().subtopic(), "7");
 /// assert_eq!(broadcast.payload().as_json(), Some(r#"{"cents":1250}"#));
 /// # Ok(())
