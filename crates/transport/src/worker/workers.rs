@@ -120,7 +120,7 @@ impl Workers {
 
     /// Waits until a drain or shutdown has closed all WebSockets.
     ///
-    /// A task that runs in a loop while holding a [guard](Self::task_guard) should finish when this method returns.
+    /// If a shutdown waits for one of your tasks, that task should leave its loop when this method returns.
     /// This method is cancel-safe.
     pub async fn closed(&self) {
         // This cannot fail: `self` keeps the sender.
