@@ -72,7 +72,10 @@ fn the_built_in_server_names_the_missing_feature() {
 
 #[tokio::test]
 async fn a_websocket_over_the_http2_of_axum_is_refused_with_the_name_of_the_feature() {
-    let route = any(async |upgrade: WebSocketUpgrade| upgrade.on_upgrade(async |_| {}));
+    // The loop waits for the client, because a Close frame after the response could not be read as text.
+    let route = any(async |upgrade: WebSocketUpgrade| {
+        upgrade.on_upgrade(async |mut socket| while socket.recv().await.is_some() {})
+    });
     let (app, _running) = endpoint().attach(Router::new().route("/plain", route)).unwrap();
     let listener = TcpListener::bind(any_port()).await.unwrap();
     let address = listener.local_addr().unwrap();
