@@ -60,7 +60,7 @@ pub(crate) const MAX_DEPTH: usize = 32;
 pub(crate) struct Candidate<'c> {
     /// The current state of its connection.
     pub connection: &'c Connection,
-    /// What the row shows.
+    /// The content of the row, such as a frame or the end of the connection.
     pub subject: Subject<'c>,
     /// The decoded message: a reference, or a [`LazyCell`](std::cell::LazyCell) that decodes it only if the filter
     /// needs it. It is empty if the subject is no frame.
