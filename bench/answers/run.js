@@ -10,7 +10,7 @@ import { fileURLToPath } from "node:url";
 import { pathOf } from "../../conformance/kit/installed.js";
 import { holdPort } from "../../conformance/kit/port.js";
 import { Program, variable } from "../../conformance/kit/program.js";
-import { PYTHON } from "../../conformance/sdk/packages.js";
+import { PYTHON } from "../../conformance/packages/sdk/packages.js";
 import { fetchAnswers, joinTopics } from "./pages.js";
 
 const KEY = "the-api-key-of-the-benchmark";

@@ -8,8 +8,8 @@ import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { stateFolder } from "../../conformance/kit/program.js";
-import { api, launch, notes, serve, sign, startBackend } from "../../conformance/standalone/server.js";
-import { User } from "../../conformance/standalone/user.js";
+import { api, launch, notes, serve, sign, startBackend } from "../../conformance/server/standalone/server.js";
+import { User } from "../../conformance/server/standalone/user.js";
 
 const NO_LIMITS = { WINGBEAT_RATE_LIMITS: "off" };
 const HISTORY_BYTES = 64 << 20;

@@ -3,7 +3,7 @@
 
 import { readFileSync } from "node:fs";
 
-/** The files in conformance/sse/recipes. @type {Record<string, string>} */
+/** The files in conformance/server/sse/recipes. @type {Record<string, string>} */
 const FILES = {
   "@microsoft/fetch-event-source": "fetch-event-source.js",
   "event-source-polyfill": "event-source-polyfill.js",
@@ -15,7 +15,7 @@ const FILES = {
 /** Returns the code that defines `subscribe(url, token, onEvent)` with this library. @param {string} library */
 export function recipe(library) {
   if (!(library in FILES)) throw new Error(`expected a library with a recipe, found ${library}`);
-  return readFileSync(new URL(`../sse/recipes/${FILES[library]}`, import.meta.url), "utf8");
+  return readFileSync(new URL(`../server/sse/recipes/${FILES[library]}`, import.meta.url), "utf8");
 }
 
 /** The recipe for npm `eventsource`, with an import that works anywhere. @param {4 | 5} version */

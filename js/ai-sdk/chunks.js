@@ -1,6 +1,6 @@
 // The rules for an answer's chunks. They read only the SDK's stream protocol, which is the same in all its versions.
 //
-// The Python package has the same rules. Both must pass `conformance/answers/scenarios/rules.json`.
+// The Python package has the same rules. Both must pass `conformance/packages/answers/scenarios/rules.json`.
 
 /** @import { Message } from "./turns.js" */
 

@@ -1,6 +1,6 @@
 // The rules by which a stored chat changes. This file does no IO, and never changes its arguments.
 //
-// The Python package has the same rules. Both must pass `conformance/answers/scenarios/rules.json`.
+// The Python package has the same rules. Both must pass `conformance/packages/answers/scenarios/rules.json`.
 
 /** @import { Ending } from "../backend/lifecycle.js" */
 

@@ -1,4 +1,4 @@
-// The server's rule for the state of an answer, for the fake. The cases in conformance/sdk/answer-states.json keep both
+// The server's rule for the state of an answer, for the fake. The cases in conformance/packages/sdk/answer-states.json keep both
 // in sync. A fake has no clock, so no answer is ever lost. This file does no IO.
 
 import { isId, MAX_REASON_BYTES } from "./lifecycle.js";

@@ -1,4 +1,4 @@
-// Tests channels that share a join. conformance/phoenix/sharing.test.js does so with a real server.
+// Tests channels that share a join. conformance/protocols/phoenix/sharing.test.js does so with a real server.
 
 import assert from "node:assert/strict";
 import { beforeEach, mock, test } from "node:test";

@@ -1,4 +1,4 @@
-// `resumableFetch` with a plain topic, a fake server and a fake clock. `conformance/recipes/answers.test.js` has the real
+// `resumableFetch` with a plain topic, a fake server and a fake clock. `conformance/manual/recipes/answers.test.js` has the real
 // server's histories.
 
 import assert from "node:assert/strict";

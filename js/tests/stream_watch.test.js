@@ -1,4 +1,4 @@
-// `watchAnswers`, with a fake server and clock. `conformance/answers/rule.test.js` has the states that it reports.
+// `watchAnswers`, with a fake server and clock. `conformance/packages/answers/rule.test.js` has the states that it reports.
 
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";

@@ -1,4 +1,4 @@
-"""What only Python's `respond` has. conformance/sdk/cases/responses.js has the cases of both languages."""
+"""What only Python's `respond` has. conformance/packages/sdk/cases/responses.js has the cases of both languages."""
 
 import asyncio
 import logging

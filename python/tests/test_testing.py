@@ -1,4 +1,4 @@
-"""What is special to Python in the fakes. The table of cases in conformance/sdk covers the rest."""
+"""What is special to Python in the fakes. The table of cases in conformance/packages/sdk covers the rest."""
 
 import asyncio
 import socket

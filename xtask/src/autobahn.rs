@@ -186,7 +186,7 @@ impl CaseSelection {
 }
 
 fn script(workspace: &Workspace, name: &str) -> Command {
-    let mut command = workspace.command(workspace.root.join("conformance/autobahn").join(name));
+    let mut command = workspace.command(workspace.root.join("conformance/protocols/autobahn").join(name));
     command.env("STRICT", "*").env("FAIL_UNIMPLEMENTED", "1").env("SECTIONS", "1").env("TIMEOUT", "3600");
     command
 }

@@ -33,7 +33,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let routed = setups.flat_map(|setup| [(setup, "all-nodes"), (setup, "by-topic")]);
     for (setup, routing) in routed.chain([("postgres", "all-nodes")]) {
         let mut campaign = workspace.command("node");
-        campaign.args(["--test", "--test-force-exit", "conformance/nodes/campaign/campaign.test.js"]);
+        campaign.args(["--test", "--test-force-exit", "conformance/cluster/nodes/campaign/campaign.test.js"]);
         campaign.env("PATH", &path).env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_CAMPAIGN_SETUP", setup);
         tally += Tally::of(&workspace.run(campaign.env("WINGBEAT_ROUTING", routing))?);
     }

@@ -40,13 +40,13 @@ impl Cases {
     }
 }
 
-/// The files of `conformance/phoenix` that test npm's phoenix in Node.
+/// The files of `conformance/protocols/phoenix` that test npm's phoenix in Node.
 const NPM_PHOENIX_TESTS: [&str; 2] = ["phoenix.test.js", "phoenix-1.7.test.js"];
 
-/// The file of `conformance/browser` that tests the main uses of the chat.
+/// The file of `conformance/pages/browser` that tests the main uses of the chat.
 const CHAT_TESTS: [&str; 1] = ["chat.test.js"];
 
-/// The file of `conformance/peers` that tests the WebSocket that reconnects.
+/// The file of `conformance/protocols/peers` that tests the WebSocket that reconnects.
 const FEED_TESTS: [&str; 1] = ["feed.test.js"];
 
 pub(crate) const PACKAGE: &str = "wingbeat-conformance";
@@ -80,11 +80,17 @@ pub(crate) fn transcripts(
 pub(crate) fn node_test(workspace: &Workspace, suite: &str) -> Command {
     // Some suites force Node.js to exit, because the timers of clients could keep it running after a failure.
     let options: &[&str] = match suite {
-        "answers" | "distance" | "nodes" | "promises" | "sdk/installs" | "standalone" | "wasm" | "workers" => {
-            &["--test-force-exit", "--test-concurrency=1"]
-        }
-        "phoenix" | "supabase" => &["--test-force-exit", "--test-concurrency=2"],
-        "churn" | "deploy" | "peers" | "proxies" | "recipes" | "sse" | "stored" => &["--test-force-exit"],
+        "packages/answers"
+        | "cluster/distance"
+        | "cluster/nodes"
+        | "cluster/promises"
+        | "packages/sdk/installs"
+        | "server/standalone"
+        | "packages/wasm"
+        | "packages/workers" => &["--test-force-exit", "--test-concurrency=1"],
+        "protocols/phoenix" | "protocols/supabase" => &["--test-force-exit", "--test-concurrency=2"],
+        "cluster/churn" | "server/deploy" | "protocols/peers" | "server/proxies" | "manual/recipes" | "server/sse"
+        | "cluster/stored" => &["--test-force-exit"],
         _ => &[],
     };
     let mut node = workspace.command("node");
@@ -117,38 +123,39 @@ fn tests_except(workspace: &Workspace, folder: &str, names: &[&str]) -> Result<V
 
 /// Runs npm's phoenix, unmodified, over WebSocket and long poll.
 pub(crate) fn npm_phoenix(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut node = node_test(workspace, "phoenix");
+    let mut node = node_test(workspace, "protocols/phoenix");
     node.args(NPM_PHOENIX_TESTS);
     Ok(Tally::of(&workspace.run(node.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?))?))
 }
 
 /// Runs the other tests of clients for Phoenix channels, in Node, Chromium and Python.
 pub(crate) fn phoenix(workspace: &Workspace) -> Result<Tally, Failure> {
-    let folder = workspace.root.join("conformance/phoenix");
+    let folder = workspace.root.join("conformance/protocols/phoenix");
     let app = workspace.build(REFERENCE_APP)?;
     let run =
         |command: &mut Command| workspace.try_run(command.current_dir(&folder).env("WINGBEAT_REFERENCE_APP", &app));
-    let files = tests_except(workspace, "conformance/phoenix", &NPM_PHOENIX_TESTS)?;
-    let node = run(node_test(workspace, "phoenix").args(files))?;
+    let files = tests_except(workspace, "conformance/protocols/phoenix", &NPM_PHOENIX_TESTS)?;
+    let node = run(node_test(workspace, "protocols/phoenix").args(files))?;
     let python = run(workspace.command(folder.join(".venv/bin/python")).arg("python_client.py"))?;
     together([node, python])
 }
 
 /// Runs the checker of promises.
 pub(crate) fn promises(workspace: &Workspace) -> Result<Tally, Failure> {
-    together(on_brokers(workspace, "promises", &[])?)
+    together(on_brokers(workspace, "cluster/promises", &[])?)
 }
 
 /// Runs the tests of several nodes, and those of the kit.
 pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut outcomes = on_brokers(workspace, "nodes", &["failures.test.js", "logouts.test.js", "rooms/joins.test.js"])?;
+    let mut outcomes =
+        on_brokers(workspace, "cluster/nodes", &["failures.test.js", "logouts.test.js", "rooms/joins.test.js"])?;
     outcomes.push(workspace.try_run(&mut node_test(workspace, "kit"))?);
     together(outcomes)
 }
 
 /// Opens the fixtures of what releases have stored in brokers and state files.
 pub(crate) fn stored(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut node = node_test(workspace, "stored");
+    let mut node = node_test(workspace, "cluster/stored");
     node.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?);
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
     Ok(Tally::of(&workspace.run(&mut node)?))
@@ -156,7 +163,7 @@ pub(crate) fn stored(workspace: &Workspace) -> Result<Tally, Failure> {
 
 /// Tests nodes that are far from their broker. `--all` adds PgBouncer.
 pub(crate) fn distance(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut node = node_test(workspace, "distance");
+    let mut node = node_test(workspace, "cluster/distance");
     node.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?);
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?).env(size(workspace), "1");
     Ok(Tally::of(&workspace.run(&mut node)?))
@@ -187,38 +194,38 @@ fn on_brokers(workspace: &Workspace, suite: &str, routed_files: &[&str]) -> Resu
 /// Tests `wingbeat serve` with the options of the standalone server. `--all` runs the webhook's tests with many users
 /// on every broker, and a million notes on small ones.
 pub(crate) fn standalone(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut node = node_test(workspace, "standalone");
+    let mut node = node_test(workspace, "server/standalone");
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?).env(size(workspace), "1");
     Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
 /// Disturbs pages on real nodes at random, and checks that they recover.
 pub(crate) fn churn(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut node = node_test(workspace, "churn");
+    let mut node = node_test(workspace, "cluster/churn");
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?).env(size(workspace), "1");
     Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
 /// Tests hidden tabs. That needs the whole Chromium, because the headless shell has no tabs.
 pub(crate) fn hidden(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut node = node_test(workspace, "hidden");
+    let mut node = node_test(workspace, "pages/hidden");
     Ok(Tally::of(&workspace.run(node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?))?))
 }
 
 /// Tests the manifest, the alert rules and the dashboard in the folder `deploy`.
 pub(crate) fn deploy(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut node = node_test(workspace, "deploy");
+    let mut node = node_test(workspace, "server/deploy");
     Ok(Tally::of(&workspace.run(node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?))?))
 }
 
 /// Runs the clients of Supabase in Node, Chromium and Python.
 pub(crate) fn supabase(workspace: &Workspace) -> Result<Tally, Failure> {
-    let folder = workspace.root.join("conformance/supabase");
+    let folder = workspace.root.join("conformance/protocols/supabase");
     let app = workspace.build("supabase-app")?;
     let (binary, replay) = (workspace.build("wingbeat")?, workspace.build_example("replay")?);
     let run =
         |command: &mut Command| workspace.try_run(command.current_dir(&folder).env("WINGBEAT_SUPABASE_APP", &app));
-    let mut node = node_test(workspace, "supabase");
+    let mut node = node_test(workspace, "protocols/supabase");
     let node = run(node.env("WINGBEAT_BINARY", binary).env("REPLAY_EXAMPLE", replay))?;
     let python = run(workspace.command(folder.join(".venv/bin/python")).arg("python_client.py"))?;
     together([node, python])
@@ -226,7 +233,7 @@ pub(crate) fn supabase(workspace: &Workspace) -> Result<Tally, Failure> {
 
 /// Tests the HTTP API of `wingbeat serve` with Schemathesis, curl and Python. `--all` fuzzes for longer.
 pub(crate) fn api(workspace: &Workspace) -> Result<Tally, Failure> {
-    let folder = workspace.root.join("conformance/api");
+    let folder = workspace.root.join("conformance/server/api");
     let mut python = workspace.command(folder.join(".venv/bin/python"));
     python.arg(folder.join("api.py")).env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
     if workspace.is_thorough {
@@ -245,7 +252,7 @@ pub(crate) fn together(outcomes: impl IntoIterator<Item = (bool, String)>) -> Re
 /// Tests each of our clients, in Rust and in Chromium, with a raw handler, a channel, and a room on another node. All
 /// use their default options.
 pub(crate) fn defaults(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut node = node_test(workspace, "defaults");
+    let mut node = node_test(workspace, "server/defaults");
     node.env("WINGBEAT_DEFAULTS", workspace.build("defaults")?).envs(install::browser_for_pages());
     Ok(Tally::of(&workspace.run(&mut node)?))
 }
@@ -256,7 +263,10 @@ pub(crate) fn links(workspace: &Workspace) -> Result<Tally, Failure> {
     let binary = workspace.build("wingbeat")?;
     let [mut brokers, mut links] = ["brokers.py", "links.py"].map(|script| {
         let mut python = workspace.command("python3");
-        python.arg("-B").arg(workspace.root.join("conformance/links").join(script)).env("WINGBEAT_BINARY", &binary);
+        python
+            .arg("-B")
+            .arg(workspace.root.join("conformance/server/links").join(script))
+            .env("WINGBEAT_BINARY", &binary);
         python
     });
     links.env("WINGBEAT_LINKS", workspace.build("links")?);
@@ -272,7 +282,7 @@ pub(crate) fn client(workspace: &Workspace) -> Result<Tally, Failure> {
     }
     let modules = workspace.try_run(node.arg("--test").current_dir(sources))?;
     let tarball = pack::run(workspace)?;
-    let mut package = node_test(workspace, "package");
+    let mut package = node_test(workspace, "packages/package");
     package.env("WINGBEAT_PACKAGE", tarball).env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
     package.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?).envs(install::browser_for_pages());
     together([modules, workspace.try_run(&mut package)?])
@@ -280,14 +290,14 @@ pub(crate) fn client(workspace: &Workspace) -> Result<Tally, Failure> {
 
 /// Runs the manual's JavaScript recipes against `wingbeat serve`, and pages whose service worker caches their requests.
 pub(crate) fn recipes(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut node = node_test(workspace, "recipes");
+    let mut node = node_test(workspace, "manual/recipes");
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?).envs(install::browser_for_pages());
     Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
 /// Tests the chat in a browser, with the program that `cargo run` builds.
 pub(crate) fn chat(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut node = node_test(workspace, "browser");
+    let mut node = node_test(workspace, "pages/browser");
     node.args(CHAT_TESTS);
     node.env("WINGBEAT_CHAT", workspace.build("wingbeat-chat")?).env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
     Ok(Tally::of(&workspace.run(node.envs(install::browser_for_pages()))?))
@@ -298,8 +308,8 @@ pub(crate) fn browser(workspace: &Workspace) -> Result<Tally, Failure> {
     let editor = workspace.root.join("examples/editor");
     workspace.run(workspace.command("npm").args(["run", "--silent", "build"]).current_dir(editor))?;
     // After a failure, the timers of Yjs clients could keep Node.js running.
-    let mut node = node_test(workspace, "browser");
-    node.arg("--test-force-exit").args(tests_except(workspace, "conformance/browser", &CHAT_TESTS)?);
+    let mut node = node_test(workspace, "pages/browser");
+    node.arg("--test-force-exit").args(tests_except(workspace, "conformance/pages/browser", &CHAT_TESTS)?);
     node.envs((!workspace.is_thorough).then_some(("FEW_BROKERS", "1")));
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
     node.env("ASSISTANT_EXAMPLE", workspace.build("assistant")?).env("EDITOR_EXAMPLE", workspace.build("editor")?);
@@ -312,7 +322,7 @@ pub(crate) fn browser(workspace: &Workspace) -> Result<Tally, Failure> {
 
 /// Tests the browser client, the chat and the inspector in Firefox and WebKitGTK.
 pub(crate) fn engines(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut node = node_test(workspace, "engines");
+    let mut node = node_test(workspace, "pages/engines");
     node.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?);
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?).env("GECKODRIVER", install::geckodriver(workspace)?);
     Ok(Tally::of(&workspace.run(&mut node)?))
@@ -323,7 +333,7 @@ pub(crate) fn inspector(workspace: &Workspace) -> Result<Tally, Failure> {
     let page = workspace.root.join("crates/inspector/src/ui");
     let modules = workspace.try_run(workspace.command("node").arg("--test").current_dir(page))?;
     let app = workspace.build("inspected-app")?;
-    let mut node = node_test(workspace, "inspector");
+    let mut node = node_test(workspace, "pages/inspector");
     node.env("WINGBEAT_INSPECTED_APP", app);
     together([modules, workspace.try_run(node.envs(install::browser_for_pages()))?])
 }
@@ -337,14 +347,17 @@ pub(crate) fn watched(workspace: &Workspace) -> Result<Tally, Failure> {
         node.args(tests).env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_PEER_CLIENT", &client);
         workspace.try_run(node.env("WINGBEAT_THROUGH_PROXY", "true"))
     };
-    together([node("phoenix", &["phoenix.test.js"])?, node("peers", &["ws.test.js", "chromium.test.js"])?])
+    together([
+        node("protocols/phoenix", &["phoenix.test.js"])?,
+        node("protocols/peers", &["ws.test.js", "chromium.test.js"])?,
+    ])
 }
 
 /// Tests our server behind proxies, and our clients through proxies.
 pub(crate) fn proxies(workspace: &Workspace) -> Result<Tally, Failure> {
     let app = workspace.build("proxied-app")?;
     let client = workspace.build("peer-client")?;
-    let mut node = node_test(workspace, "proxies");
+    let mut node = node_test(workspace, "server/proxies");
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
     let output = workspace.run(node.env("WINGBEAT_PROXIED_APP", app).env("WINGBEAT_PEER_CLIENT", client))?;
     Ok(Tally::of(&output))
@@ -352,14 +365,14 @@ pub(crate) fn proxies(workspace: &Workspace) -> Result<Tally, Failure> {
 
 /// Follows server-sent events of `wingbeat serve` with Chromium, curl and Python.
 pub(crate) fn sse(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut node = node_test(workspace, "sse");
+    let mut node = node_test(workspace, "server/sse");
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?).envs(install::browser_for_pages());
     Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
 /// Tests our server and client with implementations in Node, Python and Chromium.
 pub(crate) fn peers(workspace: &Workspace) -> Result<Tally, Failure> {
-    let folder = workspace.root.join("conformance/peers");
+    let folder = workspace.root.join("conformance/protocols/peers");
     let app = workspace.build(REFERENCE_APP)?;
     let client = workspace.build("peer-client")?;
     let http2 = workspace.build("http2-app")?;
@@ -367,8 +380,8 @@ pub(crate) fn peers(workspace: &Workspace) -> Result<Tally, Failure> {
         command.current_dir(&folder).env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_PEER_CLIENT", &client);
         workspace.try_run(command.env("WINGBEAT_HTTP2_APP", &http2))
     };
-    let files = tests_except(workspace, "conformance/peers", &FEED_TESTS)?;
-    let node = run(node_test(workspace, "peers").args(files))?;
+    let files = tests_except(workspace, "conformance/protocols/peers", &FEED_TESTS)?;
+    let node = run(node_test(workspace, "protocols/peers").args(files))?;
     let python = run(workspace.command(folder.join(".venv/bin/python")).arg("peers.py"))?;
     together([node, python])
 }
@@ -376,7 +389,7 @@ pub(crate) fn peers(workspace: &Workspace) -> Result<Tally, Failure> {
 /// Runs the guide's reader of a feed behind a faulty proxy. `--all` runs it for ten minutes.
 pub(crate) fn feed(workspace: &Workspace) -> Result<Tally, Failure> {
     let seconds = if workspace.is_thorough { "600" } else { "10" };
-    let mut node = node_test(workspace, "peers");
+    let mut node = node_test(workspace, "protocols/peers");
     node.args(FEED_TESTS);
     node.env("WINGBEAT_FEED_READER", workspace.build("feed-reader")?).env("FEED_SECONDS", seconds);
     Ok(Tally::of(&workspace.run(&mut node)?))

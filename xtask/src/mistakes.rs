@@ -28,7 +28,7 @@ const PROGRAMS: &[Program] = &[
     Program::of_channels("declared"),
     Program::of_channels("waiting"),
     Program {
-        folder: "conformance/features",
+        folder: "conformance/packages/features",
         name: "missing",
         selection: &["--package", "wingbeat-conformance-features"],
     },

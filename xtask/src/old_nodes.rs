@@ -11,8 +11,8 @@ use crate::workspace::{Failure, Workspace};
 
 /// Runs the tests that start nodes of both releases.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut node = node_test(workspace, "nodes");
-    node.args(["releases.test.js", "upgrades.test.js", "../standalone/random-revocations.test.js"]);
+    let mut node = node_test(workspace, "cluster/nodes");
+    node.args(["releases.test.js", "upgrades.test.js", "../../server/standalone/random-revocations.test.js"]);
     node.env("WINGBEAT_EARLIER_RELEASE", build(workspace)?);
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
     node.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?);

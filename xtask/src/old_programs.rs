@@ -26,7 +26,8 @@ struct Break {
     edits: &'static [(&'static str, &'static str, &'static str)],
 }
 
-/// The deliberate breaks of programs since the last release. `conformance/nodes/upgrades.test.js` lists those of nodes.
+/// The deliberate breaks of programs since the last release. `conformance/cluster/nodes/upgrades.test.js` lists those
+/// of nodes.
 const BREAKS: &[Break] = &[
     Break { step: "If you enable revocations without a broker or a state file", edits: &[] },
     Break { step: "If you call `EndpointHandle::revoke` on a server with a state file", edits: &[] },

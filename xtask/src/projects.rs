@@ -61,7 +61,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
 
 /// Follows the tutorial of the standalone server, with the debug build.
 pub(crate) fn server_tutorial(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut node = node_test(workspace, "projects");
+    let mut node = node_test(workspace, "manual/projects");
     node.args(["readme.test.js", "server-tutorial.test.js", "backend-packages.test.js"]);
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
     Ok(Tally::of(&workspace.run(node.envs(install::browser_for_pages()))?))
@@ -69,7 +69,7 @@ pub(crate) fn server_tutorial(workspace: &Workspace) -> Result<Tally, Failure> {
 
 /// Follows the page of the manual that builds a team chat with Django.
 pub(crate) fn team_chat(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut node = node_test(workspace, "projects/team-chat");
+    let mut node = node_test(workspace, "manual/projects/team-chat");
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?).env("WINGBEAT_TARGET", &workspace.target);
     Ok(Tally::of(&workspace.run(node.envs(install::browser_for_pages()))?))
 }
@@ -139,12 +139,12 @@ impl<'w> ProjectsFolder<'w> {
         }
     }
 
-    /// Runs a test of `conformance/projects`. The test starts the project with `cargo run`.
+    /// Runs a test of `conformance/manual/projects`. The test starts the project with `cargo run`.
     fn test_in_browser(&self, file: &str, variables: &[(&str, &OsStr)]) -> Result<Tally, Failure> {
         let mut node = self.workspace.command("node");
         node.env("TOKEN_SIGNER", self.binary);
         node.args(["--test", file]).envs(variables.iter().copied()).envs(install::browser_for_pages());
-        let output = self.run(&self.workspace.root.join("conformance/projects"), &mut node)?;
+        let output = self.run(&self.workspace.root.join("conformance/manual/projects"), &mut node)?;
         Ok(Tally::of(&output))
     }
 

@@ -16,10 +16,11 @@ const JAVASCRIPT: &[&str] = &["*.js", "*.mjs", "*.cjs", "*.ts", "*.tsx"];
 const PYTHON: &[&str] = &["*.py"];
 
 /// The folders with a `tsconfig.json` of their own.
-const TYPED_PROJECTS: &[&str] = &["js", "conformance/browser", "conformance/inspector", "conformance/projects"];
+const TYPED_PROJECTS: &[&str] =
+    &["js", "conformance/pages/browser", "conformance/pages/inspector", "conformance/manual/projects"];
 
 /// The Python whose types need no other dependencies than those of the package.
-const TYPED_PYTHON: &[&str] = &["python/src", "bench/answers", sdk::BENCH, "conformance/sdk/bursts"];
+const TYPED_PYTHON: &[&str] = &["python/src", "bench/answers", sdk::BENCH, "conformance/packages/sdk/bursts"];
 
 /// The step `chat-types` checks the types in this folder, because they need the example's own packages.
 const AI_CHAT: &str = "examples/ai-chat/";

@@ -10,7 +10,7 @@ use crate::workspace::{Failure, Workspace};
 use crate::{install, pack};
 
 /// The folder whose virtual environment has the Python package, with the tools that test and check it.
-pub(crate) const FOLDER: &str = "conformance/sdk";
+pub(crate) const FOLDER: &str = "conformance/packages/sdk";
 
 /// The benchmark of the packages, with the libraries that it compares them with.
 pub(crate) const BENCH: &str = "bench/packages";
@@ -32,7 +32,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     modules.args(["--test", "backend/pieces.test.js", "backend/sender.test.js", "backend/values.test.js"]);
     modules.args(["cache.test.js", "stream.test.js"]);
     modules.current_dir(workspace.root.join("js/tests"));
-    let mut table = node_test(workspace, "sdk");
+    let mut table = node_test(workspace, "packages/sdk");
     table.args(["javascript.test.js", "packages.test.js"]).env("WINGBEAT_BINARY", &binary);
     let mut outcomes =
         [workspace.try_run(&mut pytest)?, workspace.try_run(&mut modules)?, workspace.try_run(&mut table)?];
@@ -43,13 +43,13 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
 
 /// Installs both packages outside the checkout, and runs the table of cases on Deno, on Bun and with the web APIs.
 pub(crate) fn installs(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut node = with_server(workspace, "sdk/installs")?;
+    let mut node = with_server(workspace, "packages/sdk/installs")?;
     Ok(Tally::of(&workspace.run(node.env("WINGBEAT_PACKAGE", pack::run(workspace)?))?))
 }
 
 /// Checks the types of the AI chat, for which it installs the example's packages.
 pub(crate) fn example_types(workspace: &Workspace) -> Result<Tally, Failure> {
-    Ok(Tally::of(&workspace.run(with_server(workspace, "answers")?.arg("types.test.js"))?))
+    Ok(Tally::of(&workspace.run(with_server(workspace, "packages/answers")?.arg("types.test.js"))?))
 }
 
 /// Measures the answers that both packages stream. Returns whether they kept their bounds.

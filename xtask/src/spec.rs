@@ -1,7 +1,7 @@
 //! `cargo xtask spec`: checks that each row of a specification has a test that is named after it.
 //!
-//! The rows are in `conformance/rows/NAME.tsv`, with the columns id, level, who, requirement and where. A test of row
-//! F7 is named `ws_f7_…`; a test of several rows begins with all of them, like `ws_s11_s12_…`.
+//! The rows are in `conformance/protocols/rows/NAME.tsv`, with the columns id, level, who, requirement and where. A
+//! test of row F7 is named `ws_f7_…`; a test of several rows begins with all of them, like `ws_s11_s12_…`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -11,7 +11,7 @@ use crate::specs::{Declined, SPECS, Spec, Waiting};
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
-/// One requirement of a specification: a line of its file in `conformance/rows`.
+/// One requirement of a specification: a line of its file in `conformance/protocols/rows`.
 struct Row<'t> {
     id: &'t str,
     level: &'t str,
@@ -30,7 +30,7 @@ pub(crate) fn check(workspace: &Workspace, name: &str) -> Result<Findings, Failu
     let known = || SPECS.iter().map(|spec| spec.name).collect::<Vec<_>>().join(", ");
     let spec = SPECS.iter().find(|spec| spec.name == name);
     let spec = spec.ok_or_else(|| Failure(format!("there are no rows called {name}, only {}", known())))?;
-    let path = workspace.root.join("conformance/rows").join(name).with_extension("tsv");
+    let path = workspace.root.join("conformance/protocols/rows").join(name).with_extension("tsv");
     let table = fs::read_to_string(&path).map_err(|error| Failure(format!("{}: {error}", path.display())))?;
     let rows = parse(&table)?;
     let mut tests = BTreeSet::new();

@@ -2,7 +2,7 @@
 
 /// A specification.
 pub(crate) struct Spec {
-    /// The name of its file in `conformance/rows`, without the extension.
+    /// The name of its file in `conformance/protocols/rows`, without the extension.
     pub(crate) name: &'static str,
     /// The prefix of its tests' names.
     pub(crate) prefix: &'static str,

@@ -105,7 +105,7 @@ const OTHER_BROWSERS: &[Tool] = &[
     Tool::System { package: "webkit2gtk-driver", file: "WebKitWebDriver" },
     Tool::System { package: "xvfb", file: "Xvfb" },
 ];
-pub(crate) const AUTOBAHN: &[Tool] = &[Tool::Python("conformance/autobahn")];
+pub(crate) const AUTOBAHN: &[Tool] = &[Tool::Python("conformance/protocols/autobahn")];
 const NGINX: Tool = Tool::System { package: "nginx-light", file: "nginx" };
 /// nginx and haproxy stand in front of servers, tinyproxy and microsocks in front of clients.
 const PROXIES: &[Tool] = &[
@@ -200,25 +200,25 @@ pub(crate) const STEPS: &[Step] = &[
         "the browser client: its own tests, and the package for npm").needs(&[PAGES]),
     Step::new("api", Waits, conformance::api,
         "the HTTP API, fuzzed from its OpenAPI file (--all: for longer); curl and Python")
-        .needs(&[&[program("curl"), Tool::Python("conformance/api")]]),
+        .needs(&[&[program("curl"), Tool::Python("conformance/server/api")]]),
     Step::new("backends", Waits, projects::server_tutorial,
         "the manual's tutorial and examples for Python and Node backends, in a real browser")
         .needs(&[PAGES, &[Tool::Venv, program("curl"), program("openssl")]]),
     Step::new("installs", Waits, sdk::installs,
         "the wheel, a git URL and npm's tarball, outside the checkout; wingbeat/backend on Deno, Bun and web APIs")
-        .needs(&[PAGES, PYTHON_PACKAGE, &[Tool::Npm("conformance/sdk/installs"), program("openssl")]]),
-    Step::new("bursts", MeasuresTime, |workspace| sdk::suite(workspace, "sdk/bursts"),
+        .needs(&[PAGES, PYTHON_PACKAGE, &[Tool::Npm("conformance/packages/sdk/installs"), program("openssl")]]),
+    Step::new("bursts", MeasuresTime, |workspace| sdk::suite(workspace, "packages/sdk/bursts"),
         "both backend packages: 10,000 concurrent calls through nginx, slow servers, and idle connections")
         .needs(&[NPM, PYTHON_PACKAGE, &[NGINX]]),
-    Step::new("workers", Waits, |workspace| sdk::suite(workspace, "workers"),
+    Step::new("workers", Waits, |workspace| sdk::suite(workspace, "packages/workers"),
         "10,000 broadcasts from gunicorn and from Celery, while two nodes are replaced")
-        .needs(&[BROKERS, NPM, &[Tool::Python("conformance/workers")]]),
-    Step::new("answers", MeasuresTime, |workspace| sdk::suite(workspace, "answers"),
+        .needs(&[BROKERS, NPM, &[Tool::Python("conformance/packages/workers")]]),
+    Step::new("answers", MeasuresTime, |workspace| sdk::suite(workspace, "packages/answers"),
         "AI answers with two nodes: the scenarios of useLiveChat; the AI chat and the manual in a real browser")
         .needs(&[PAGES, BROKERS, PYTHON_PACKAGE, &[
-            Tool::Npm("conformance/answers"), Tool::Python("conformance/workers"),
+            Tool::Npm("conformance/packages/answers"), Tool::Python("conformance/packages/workers"),
         ]]),
-    Step::new("phones", MeasuresTime, |workspace| sdk::suite(workspace, "phones"),
+    Step::new("phones", MeasuresTime, |workspace| sdk::suite(workspace, "packages/phones"),
         "the manual's files for Android and Flutter, through expiries, a restart and a killed node")
         .needs(&[BROKERS, NPM, ANDROID]),
     Step::new("deploy", Waits, conformance::deploy,
@@ -226,10 +226,10 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[BROKERS, POSTGRES, NPM, &[Tool::System { package: "prometheus", file: "promtool" }]]),
     Step::new("peers", Waits, conformance::peers,
         "ws, Node, Python's websockets and Chromium, compressed")
-        .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/peers")]]),
+        .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/protocols/peers")]]),
     Step::new("feed", MeasuresTime, conformance::feed,
         "the WebSocket that reconnects, with ws and Python's websockets behind a faulty proxy (--all: ten minutes)")
-        .needs(&[NPM, &[Tool::Python("conformance/peers")]]),
+        .needs(&[NPM, &[Tool::Python("conformance/protocols/peers")]]),
     Step::new("proxies", Waits, conformance::proxies,
         "our server behind nginx and haproxy, our clients behind tinyproxy and microsocks")
         .needs(&[PROXIES, CHROMIUM, NPM]),
@@ -241,10 +241,10 @@ pub(crate) const STEPS: &[Step] = &[
         "the Autobahn suite's cases of compression with small messages").needs(&[AUTOBAHN]),
     Step::new("phoenix", MeasuresTime, conformance::phoenix,
         "our browser client and a Python client; npm's phoenix in Chromium, in crowds and on bad connections")
-        .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/phoenix")]]),
+        .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/protocols/phoenix")]]),
     Step::new("promises", MeasuresTime, conformance::promises,
         "the guide's promises on each transport, client and broker (--all: large crowds)")
-        .needs(&[BROKERS, POSTGRES, PAGES, PYTHON_PACKAGE, &[Tool::Python("conformance/sse")]]),
+        .needs(&[BROKERS, POSTGRES, PAGES, PYTHON_PACKAGE, &[Tool::Python("conformance/server/sse")]]),
     Step::new("stored", Waits, conformance::stored,
         "what each release has stored in a broker or a state file opens whole").needs(&[BROKERS, POSTGRES, NPM]),
     Step::new("nodes", MeasuresTime, conformance::nodes,
@@ -264,13 +264,13 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[PAGES, BROKERS, &[Tool::Python("xtask/lints"), program("curl"), program("openssl")]]),
     Step::new("sse", MeasuresTime, conformance::sse,
         "server-sent events through nginx, with cuts and a deploy: Chromium, curl and a Python client resume")
-        .needs(&[PAGES, BROKERS, &[NGINX, program("curl"), Tool::Python("conformance/sse")]]),
+        .needs(&[PAGES, BROKERS, &[NGINX, program("curl"), Tool::Python("conformance/server/sse")]]),
     Step::new("recipes", MeasuresTime, conformance::recipes,
         "the manual's JavaScript and bots: types, tokens, streamed answers and restarts; the browser's caches")
         .needs(&[PAGES, CHROMIUM, PYTHON_PACKAGE]),
     Step::new("supabase", MeasuresTime, conformance::supabase,
         "npm's realtime-js, the latest and one from two years ago, in Node.js and Chromium; PyPI's realtime")
-        .needs(&[CHROMIUM, NPM, POSTGRES, &[Tool::Python("conformance/supabase")]]),
+        .needs(&[CHROMIUM, NPM, POSTGRES, &[Tool::Python("conformance/protocols/supabase")]]),
     Step::new("browser", MeasuresTime, conformance::browser,
         "the rest of the chat, and the examples hello, board, assistant, editor and dashboard, in a real browser")
         .needs(&[PAGES, BROKERS, POSTGRES, EDITOR]),

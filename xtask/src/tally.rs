@@ -51,8 +51,8 @@ impl Tally {
         tally
     }
 
-    /// Adds up the summaries of `conformance/autobahn/summary.py`, one per role: `server: 290 OK, 2 NON-STRICT, …`. The
-    /// script decides which cases count as failed.
+    /// Adds up the summaries of `conformance/protocols/autobahn/summary.py`, one per role:
+    /// `server: 290 OK, 2 NON-STRICT, …`. The script decides which cases count as failed.
     pub(crate) fn of_autobahn(output: &str) -> Self {
         let (mut all, mut failed) = (0, 0);
         for line in output.lines() {

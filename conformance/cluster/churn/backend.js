@@ -2,13 +2,13 @@
 
 import { setTimeout as pause } from "node:timers/promises";
 
-import { Socket } from "../../js/wingbeat.js";
-import { Broker, optionOf } from "../kit/brokers.js";
-import { eventually } from "../kit/wait.js";
-import { api, call, serve, sign } from "../standalone/server.js";
+import { Socket } from "../../../js/wingbeat.js";
+import { Broker, optionOf } from "../../kit/brokers.js";
+import { eventually } from "../../kit/wait.js";
+import { api, call, serve, sign } from "../../server/standalone/server.js";
 
 /** @typedef {import("node:test").TestContext} TestContext */
-/** @typedef {import("../kit/program.js").Program} Program */
+/** @typedef {import("../../kit/program.js").Program} Program */
 /** @typedef {keyof typeof ROLES} Role */
 
 /** The permissions of each role in the topics of the team. */
@@ -50,7 +50,7 @@ export class Backend {
   #isBrokerDown = false;
   #broker;
 
-  /** Starts a broker and two nodes with default limits. @param {TestContext} t @param {import("../kit/brokers.js").Name} name */
+  /** Starts a broker and two nodes with default limits. @param {TestContext} t @param {import("../../kit/brokers.js").Name} name */
   static async start(t, name) {
     const broker = await Broker.start(t, name);
     const backend = new Backend(broker);

@@ -9,10 +9,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { brokersFor } from "../kit/brokers.js";
-import { randomNumbers } from "../kit/random.js";
-import { limit } from "../kit/wait.js";
-import { inFlight } from "../standalone/server.js";
+import { brokersFor } from "../../kit/brokers.js";
+import { randomNumbers } from "../../kit/random.js";
+import { limit } from "../../kit/wait.js";
+import { inFlight } from "../../server/standalone/server.js";
 import { Backend, TOPICS } from "./backend.js";
 import { Disturbances } from "./disturbances.js";
 import { findLack } from "./goal.js";

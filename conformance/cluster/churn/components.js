@@ -1,6 +1,6 @@
 // The components of a page. They report what they get to their views.
 
-import { LIBRARIES } from "../package/react.js";
+import { LIBRARIES } from "../../packages/package/react.js";
 import { CHAT } from "./backend.js";
 
 /** @typedef {import("./view.js").View} View */

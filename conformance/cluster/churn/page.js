@@ -2,8 +2,8 @@
 
 import { setTimeout as pause } from "node:timers/promises";
 
-import { FaultyProxy } from "../kit/proxy.js";
-import { LIBRARIES } from "../package/react.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { LIBRARIES } from "../../packages/package/react.js";
 import { Composer, List, People } from "./components.js";
 import { View } from "./view.js";
 

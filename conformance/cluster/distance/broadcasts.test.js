@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Broker } from "../kit/brokers.js";
-import { limit } from "../kit/wait.js";
-import { User } from "../standalone/user.js";
+import { Broker } from "../../kit/brokers.js";
+import { limit } from "../../kit/wait.js";
+import { User } from "../../server/standalone/user.js";
 import { BROKERS, expectWithin, linkTo, startNodes, upTo } from "./distance.js";
 
 const ROUND_TRIP = 260;

@@ -5,8 +5,8 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { brokersFor } from "../kit/brokers.js";
-import { FaultyProxy } from "../kit/proxy.js";
+import { brokersFor } from "../../kit/brokers.js";
+import { FaultyProxy } from "../../kit/proxy.js";
 import { Cluster } from "../nodes/cluster.js";
 import { isWithin } from "../nodes/spare-time.js";
 

@@ -8,10 +8,10 @@ import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 
-import { Broker, optionOf } from "../kit/brokers.js";
-import { limit } from "../kit/wait.js";
-import { API_KEY, serve } from "../standalone/server.js";
-import { User } from "../standalone/user.js";
+import { Broker, optionOf } from "../../kit/brokers.js";
+import { limit } from "../../kit/wait.js";
+import { API_KEY, serve } from "../../server/standalone/server.js";
+import { User } from "../../server/standalone/user.js";
 import { BROKERS, expectWithin, linkTo, upTo } from "./distance.js";
 
 const ROUND_TRIPS = [20, 260];

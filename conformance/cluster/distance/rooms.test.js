@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { Broker } from "../kit/brokers.js";
-import { eventually, limit } from "../kit/wait.js";
-import { User } from "../standalone/user.js";
+import { Broker } from "../../kit/brokers.js";
+import { eventually, limit } from "../../kit/wait.js";
+import { User } from "../../server/standalone/user.js";
 import { BROKERS, expectWithin, linkTo, startNodes, upTo } from "./distance.js";
 
 const BOARD = "board:1";

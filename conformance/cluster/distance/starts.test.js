@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Broker, optionOf } from "../kit/brokers.js";
-import { limit } from "../kit/wait.js";
-import { api, serve, sign } from "../standalone/server.js";
-import { User } from "../standalone/user.js";
+import { Broker, optionOf } from "../../kit/brokers.js";
+import { limit } from "../../kit/wait.js";
+import { api, serve, sign } from "../../server/standalone/server.js";
+import { User } from "../../server/standalone/user.js";
 import { BROKERS, linkTo } from "./distance.js";
 
 const ROUND_TRIP = 280;

@@ -2,11 +2,11 @@
 
 import { readFile } from "node:fs/promises";
 
-import { optionOf } from "../kit/brokers.js";
-import { holdAddress } from "../kit/port.js";
-import { Program, variable } from "../kit/program.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { eventually } from "../kit/wait.js";
+import { optionOf } from "../../kit/brokers.js";
+import { holdAddress } from "../../kit/port.js";
+import { Program, variable } from "../../kit/program.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { eventually } from "../../kit/wait.js";
 
 /** The name of the cluster. */
 export const CLUSTER = `deploy-${process.pid}`;

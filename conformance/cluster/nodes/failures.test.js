@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
-import { Broker, brokersFor } from "../kit/brokers.js";
-import { answered } from "../kit/channel.js";
-import { client } from "../kit/clients.js";
+import { Broker, brokersFor } from "../../kit/brokers.js";
+import { answered } from "../../kit/channel.js";
+import { client } from "../../kit/clients.js";
 import { Cluster } from "./cluster.js";
 import { connect } from "./fleet.js";
 import { spareTime } from "./spare-time.js";

@@ -5,8 +5,8 @@ import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { WebSocket } from "ws";
 
-import { answered } from "../kit/channel.js";
-import { client, keepPlace } from "../kit/clients.js";
+import { answered } from "../../kit/channel.js";
+import { client, keepPlace } from "../../kit/clients.js";
 
 // The types of the npm clients differ, but the parts that are used here are the same.
 /** @typedef {any} Channel */

@@ -12,15 +12,15 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 import { WebSocket } from "ws";
 
-import { LongPoll, Socket } from "../../js/wingbeat.js";
-import { Broker, BROKERS, skipIfChosen } from "../kit/brokers.js";
-import { pathOf } from "../kit/installed.js";
-import { holdPort, isListening } from "../kit/port.js";
-import { Program, variable } from "../kit/program.js";
-import { eventually } from "../kit/wait.js";
+import { LongPoll, Socket } from "../../../js/wingbeat.js";
+import { Broker, BROKERS, skipIfChosen } from "../../kit/brokers.js";
+import { pathOf } from "../../kit/installed.js";
+import { holdPort, isListening } from "../../kit/port.js";
+import { Program, variable } from "../../kit/program.js";
+import { eventually } from "../../kit/wait.js";
 import { Listener } from "./fleet.js";
 
-const readPage = (name) => readFile(new URL(`../../docs/guide/${name}`, import.meta.url), "utf8");
+const readPage = (name) => readFile(new URL(`../../../docs/guide/${name}`, import.meta.url), "utf8");
 const guide = (await readPage("deploy.md")) + (await readPage("deploy-nodes.md"));
 
 /** Returns the only code block that has this text. @param {string} text */

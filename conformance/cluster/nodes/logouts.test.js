@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { Broker, brokersFor } from "../kit/brokers.js";
-import { answered } from "../kit/channel.js";
-import { FaultyProxy } from "../kit/proxy.js";
+import { Broker, brokersFor } from "../../kit/brokers.js";
+import { answered } from "../../kit/channel.js";
+import { FaultyProxy } from "../../kit/proxy.js";
 import { Cluster } from "./cluster.js";
 import { connect } from "./fleet.js";
 import { spareTime } from "./spare-time.js";

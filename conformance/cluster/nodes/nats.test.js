@@ -8,11 +8,11 @@ import { createInterface } from "node:readline";
 import { describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { brokersFor } from "../kit/brokers.js";
-import { holdPort } from "../kit/port.js";
-import { eventually, limit } from "../kit/wait.js";
-import { api, call, launch, serve, sign } from "../standalone/server.js";
-import { User } from "../standalone/user.js";
+import { brokersFor } from "../../kit/brokers.js";
+import { holdPort } from "../../kit/port.js";
+import { eventually, limit } from "../../kit/wait.js";
+import { api, call, launch, serve, sign } from "../../server/standalone/server.js";
+import { User } from "../../server/standalone/user.js";
 import { startNats } from "./campaign/nats.js";
 import { prepareServers } from "./campaign/server.js";
 import { Boards, startNodes } from "./rooms/boards.js";

@@ -6,11 +6,11 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { test } from "node:test";
 
-import { ALL_BROKERS, Broker } from "../kit/brokers.js";
-import { answered, next } from "../kit/channel.js";
-import { client } from "../kit/clients.js";
-import { Session, sql } from "../kit/postgres.js";
-import { FaultyProxy } from "../kit/proxy.js";
+import { ALL_BROKERS, Broker } from "../../kit/brokers.js";
+import { answered, next } from "../../kit/channel.js";
+import { client } from "../../kit/clients.js";
+import { Session, sql } from "../../kit/postgres.js";
+import { FaultyProxy } from "../../kit/proxy.js";
 import { Cluster, SCHEMA } from "./cluster.js";
 import { connect, Listener, Speaker } from "./fleet.js";
 import { Boards } from "./rooms/boards.js";

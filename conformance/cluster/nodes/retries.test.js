@@ -3,16 +3,16 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { eventually, limit } from "../kit/wait.js";
-import { api, serve, sign } from "../standalone/server.js";
-import { User } from "../standalone/user.js";
+import { Broker, brokersFor, optionOf } from "../../kit/brokers.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { eventually, limit } from "../../kit/wait.js";
+import { api, serve, sign } from "../../server/standalone/server.js";
+import { User } from "../../server/standalone/user.js";
 import { startCluster } from "./campaign/redis.js";
 import { CLUSTER, Node } from "./cluster.js";
 
 /** @typedef {import("node:test").TestContext} TestContext */
-/** @typedef {import("../kit/program.js").Program} Program */
+/** @typedef {import("../../kit/program.js").Program} Program */
 /** @typedef {{ route: string, body: object, topics: string[] }} Call */
 
 const TOPICS = ["plain:a", "plain:b", "kept:a"];
@@ -114,7 +114,7 @@ const NAME = "a retry on another node arrives once, whether the first node runs,
 for (const { name, skip } of brokersFor(["nats", "redis", "postgres"])) {
   for (const routing of name === "nats" ? ["", "--routing by-topic"] : [""]) {
     test(`${NAME}, on ${name} ${routing}`.trim(), { ...limit, skip }, async (t) => {
-      const broker = await Broker.start(t, /** @type {import("../kit/brokers.js").Name} */ (name));
+      const broker = await Broker.start(t, /** @type {import("../../kit/brokers.js").Name} */ (name));
       const proxy = await FaultyProxy.start(broker.port, t);
       const flags = (/** @type {string} */ url) => `${routing} ${optionOf(name)} ${url}`;
       await retryElsewhere(t, flags(broker.url), { flags: flags(proxy.reroute(broker.url)), proxy });

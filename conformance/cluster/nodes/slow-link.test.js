@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
-import { Broker, brokersFor } from "../kit/brokers.js";
-import { join } from "../kit/channel.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { eventually } from "../kit/wait.js";
+import { Broker, brokersFor } from "../../kit/brokers.js";
+import { join } from "../../kit/channel.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { eventually } from "../../kit/wait.js";
 import { Cluster } from "./cluster.js";
 import { connect, Listener, Speaker } from "./fleet.js";
 import { delaySince } from "./spare-time.js";

@@ -4,10 +4,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { skipIfChosen } from "../kit/brokers.js";
-import { startReferenceApp, variable } from "../kit/program.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { limit } from "../kit/wait.js";
+import { skipIfChosen } from "../../kit/brokers.js";
+import { startReferenceApp, variable } from "../../kit/program.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { limit } from "../../kit/wait.js";
 import { RustListener, Speaker } from "./fleet.js";
 
 const TOPIC = "log:terminal";

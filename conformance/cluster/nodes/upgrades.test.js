@@ -7,16 +7,16 @@ import { basename, join } from "node:path";
 import { test } from "node:test";
 import { WebSocket } from "ws";
 
-import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
-import { client } from "../kit/clients.js";
-import { holdAddress } from "../kit/port.js";
-import { dump, sql } from "../kit/postgres.js";
-import { Program, variable } from "../kit/program.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { eventually, limit } from "../kit/wait.js";
-import { cutoffOf, flood, SMALL_SHARE, spaceIn } from "../standalone/cutoff.js";
-import { api, call, launch, now, serve, sign, startBackend } from "../standalone/server.js";
-import { User } from "../standalone/user.js";
+import { Broker, brokersFor, optionOf } from "../../kit/brokers.js";
+import { client } from "../../kit/clients.js";
+import { holdAddress } from "../../kit/port.js";
+import { dump, sql } from "../../kit/postgres.js";
+import { Program, variable } from "../../kit/program.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { eventually, limit } from "../../kit/wait.js";
+import { cutoffOf, flood, SMALL_SHARE, spaceIn } from "../../server/standalone/cutoff.js";
+import { api, call, launch, now, serve, sign, startBackend } from "../../server/standalone/server.js";
+import { User } from "../../server/standalone/user.js";
 
 const folder = process.env.WINGBEAT_EARLIER_RELEASE ?? "";
 const earlier = join(folder, "wingbeat");
@@ -63,7 +63,7 @@ if (!folder) test("an earlier standalone server is replaced", { skip: "needs `wi
 
 /** Checks that the changelog has the upgrade step that starts with these words. @param {string} step */
 function expectStep(step) {
-  assert.ok(readFileSync(new URL("../../CHANGELOG.md", import.meta.url), "utf8").includes(step), step);
+  assert.ok(readFileSync(new URL("../../../CHANGELOG.md", import.meta.url), "utf8").includes(step), step);
 }
 
 // The deliberate breaks of a deploy. Each test is named after its upgrade step, and follows it.

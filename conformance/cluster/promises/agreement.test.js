@@ -4,9 +4,9 @@
 import assert from "node:assert/strict";
 import { after, describe, test } from "node:test";
 
-import { FaultyProxy } from "../kit/proxy.js";
-import { referenceAppForFile } from "../kit/program.js";
-import { eventually, limit, PATIENCE } from "../kit/wait.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { referenceAppForFile } from "../../kit/program.js";
+import { eventually, limit, PATIENCE } from "../../kit/wait.js";
 import { inNode } from "./drivers/node.js";
 import { closeBrowser, inPage } from "./drivers/page.js";
 import { inRust } from "./drivers/rust.js";

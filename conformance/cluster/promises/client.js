@@ -1,6 +1,6 @@
 // One client on one path. It reaches its node through a faulty proxy of its own.
 
-import { FaultyProxy } from "../kit/proxy.js";
+import { FaultyProxy } from "../../kit/proxy.js";
 import { nameOf } from "./paths.js";
 
 /** @typedef {import("../nodes/cluster.js").Node} Node */

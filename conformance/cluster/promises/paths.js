@@ -1,7 +1,7 @@
 // The paths on which the promises must hold: the transports, the clients and the brokers.
 
-import { ALL_BROKERS } from "../kit/brokers.js";
-import { client } from "../kit/clients.js";
+import { ALL_BROKERS } from "../../kit/brokers.js";
+import { client } from "../../kit/clients.js";
 import { inNode } from "./drivers/node.js";
 import { inPage } from "./drivers/page.js";
 import { inPython } from "./drivers/python.js";

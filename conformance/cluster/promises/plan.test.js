@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { BROKERS, CLIENTS, PATHS, TRANSPORTS } from "./paths.js";
 import { plan } from "./plan.js";
 
-const guide = await readFile(new URL("../../docs/guide/guarantees.md", import.meta.url), "utf8");
+const guide = await readFile(new URL("../../../docs/guide/guarantees.md", import.meta.url), "utf8");
 
 /** The promises on pushes have a section, not a row. */
 const PUSHES = "Messages from a client";

@@ -2,7 +2,7 @@
 
 import { after, describe, test } from "node:test";
 
-import { PATIENCE } from "../kit/wait.js";
+import { PATIENCE } from "../../kit/wait.js";
 import { admission } from "./admission.js";
 import { closeBrowser } from "./drivers/page.js";
 import { plan } from "./plan.js";

@@ -4,8 +4,8 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { Broker, optionOf } from "../kit/brokers.js";
-import { FaultyProxy } from "../kit/proxy.js";
+import { Broker, optionOf } from "../../kit/brokers.js";
+import { FaultyProxy } from "../../kit/proxy.js";
 import { CLUSTER, Node } from "../nodes/cluster.js";
 import { savedBoard } from "../nodes/rooms/saved.js";
 
@@ -32,7 +32,7 @@ export class Servers {
     const { scenario, broker } = this.#run;
     this.#folder = await mkdtemp(join(tmpdir(), "wingbeat-boards-"));
     if (broker.name !== "none")
-      this.#broker = await Broker.start(this.#t, /** @type {import("../kit/brokers.js").Name} */ (broker.name));
+      this.#broker = await Broker.start(this.#t, /** @type {import("../../kit/brokers.js").Name} */ (broker.name));
     const count = this.#broker ? (scenario.nodes ?? 2) : 1;
     while (this.nodes.length < count) await this.add();
   }

@@ -17,7 +17,7 @@ export const LARGE_BYTES = 60_000;
  * Slows the links down, calls `send`, and restores them. No client may lose its channels meanwhile.
  * @template T
  * @param {import("./client.js").Client[]} clients
- * @param {import("../kit/connection.js").Direction} direction
+ * @param {import("../../kit/connection.js").Direction} direction
  * @param {(bytes: number) => T} send
  */
 export async function sendSlowly(clients, direction, send) {

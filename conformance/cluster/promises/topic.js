@@ -1,6 +1,6 @@
 // A topic of the reference app and its members. It records for the judge what they send and what they see.
 
-import { PATIENCE } from "../kit/wait.js";
+import { PATIENCE } from "../../kit/wait.js";
 
 /** @typedef {import("./client.js").Client} Client */
 /** @typedef {import("./judge.js").Kind} Kind */

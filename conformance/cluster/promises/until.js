@@ -1,6 +1,6 @@
 // Waits for many clients or topics, and names those for which the wait was in vain.
 
-import { eventually } from "../kit/wait.js";
+import { eventually } from "../../kit/wait.js";
 
 /** How many names an error lists. */
 const MAX_NAMES = 8;

@@ -8,8 +8,8 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
-import { Broker, Database } from "../kit/brokers.js";
-import { dump } from "../kit/postgres.js";
+import { Broker, Database } from "../../kit/brokers.js";
+import { dump } from "../../kit/postgres.js";
 
 /** @typedef {import("node:test").TestContext} TestContext */
 /** @typedef {"nats" | "redis" | "postgres"} Name */

@@ -5,11 +5,11 @@ import { once } from "node:events";
 import { get } from "node:http";
 import { createInterface } from "node:readline";
 
-import { optionOf } from "../kit/brokers.js";
-import { eventually } from "../kit/wait.js";
+import { optionOf } from "../../kit/brokers.js";
+import { eventually } from "../../kit/wait.js";
 import { Node } from "../nodes/cluster.js";
-import { now, sign } from "../standalone/server.js";
-import { User } from "../standalone/user.js";
+import { now, sign } from "../../server/standalone/server.js";
+import { User } from "../../server/standalone/user.js";
 import { TOPIC, temporaryFolder } from "./archive.js";
 
 /**

@@ -7,11 +7,11 @@ import { basename, join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout } from "node:timers/promises";
 
-import { Broker, Database, optionOf } from "../kit/brokers.js";
-import { variable } from "../kit/program.js";
+import { Broker, Database, optionOf } from "../../kit/brokers.js";
+import { variable } from "../../kit/program.js";
 import { Node } from "../nodes/cluster.js";
-import { api, call, now, serve, sign } from "../standalone/server.js";
-import { User } from "../standalone/user.js";
+import { api, call, now, serve, sign } from "../../server/standalone/server.js";
+import { User } from "../../server/standalone/user.js";
 import { FIXTURES, flagsWith, pack, packFolder, TOPIC, temporaryFolder } from "./archive.js";
 import { expectRevocations, ownRoom, readEvents } from "./clients.js";
 

@@ -5,10 +5,10 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 
-import { ALL_BROKERS, Broker, optionOf } from "../kit/brokers.js";
-import { eventually, limit } from "../kit/wait.js";
-import { api, serve, sign } from "../standalone/server.js";
-import { User } from "../standalone/user.js";
+import { ALL_BROKERS, Broker, optionOf } from "../../kit/brokers.js";
+import { eventually, limit } from "../../kit/wait.js";
+import { api, serve, sign } from "../../server/standalone/server.js";
+import { User } from "../../server/standalone/user.js";
 import { FIXTURES, flagsWith, TOPIC, temporaryFolder, unpack, unpackInto } from "./archive.js";
 import { expectRevocations, ownRoom, readEvents } from "./clients.js";
 

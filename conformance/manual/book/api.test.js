@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
+import { chromiumForFile } from "../../kit/chromium.js";
 import { serveBook } from "./book.js";
 
 const browser = await chromiumForFile();

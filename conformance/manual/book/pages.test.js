@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 
-import { NARROW, violations, WIDE } from "../browser/character.js";
-import { chromiumForFile } from "../kit/chromium.js";
+import { NARROW, violations, WIDE } from "../../pages/browser/character.js";
+import { chromiumForFile } from "../../kit/chromium.js";
 import { FOLDER, serveBook } from "./book.js";
 
 const browser = await chromiumForFile();
@@ -66,7 +66,7 @@ test("on a phone, a button opens the contents, with the sections of this page", 
 
 test("an old address leads to its target in book.toml, and keeps its own anchor", async () => {
   const page = await browser.newPage();
-  const settings = readFileSync(new URL("../../docs/book.toml", import.meta.url), "utf8");
+  const settings = readFileSync(new URL("../../../docs/book.toml", import.meta.url), "utf8");
   const [, name, target, anchor] = settings.match(/^"\/(.*)" = "(.*)(#.*)"$/m);
   for (const [old, expected] of [["", anchor], ["#own", "#own"]]) {
     await page.goto(book + name + old, { waitUntil: "commit" });

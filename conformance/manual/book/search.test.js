@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
 
-import { chromiumForFile } from "../kit/chromium.js";
+import { chromiumForFile } from "../../kit/chromium.js";
 import { FOLDER, serveBook } from "./book.js";
 
 const browser = await chromiumForFile();
@@ -26,7 +26,7 @@ async function search(page, query) {
 
 /** The names of the public setters, except those of the internal crates. */
 function setters() {
-  const listing = readFileSync(new URL("../../docs/internals/public-api.txt", import.meta.url), "utf8");
+  const listing = readFileSync(new URL("../../../docs/internals/public-api.txt", import.meta.url), "utf8");
   const found = listing.matchAll(/^(?!wingbeat_(?:base|engine|tls):).*::(with_\w+) fn$/gm);
   return [...new Set(Array.from(found, ([, name]) => name))];
 }

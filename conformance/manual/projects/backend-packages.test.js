@@ -6,10 +6,10 @@ import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { after, test } from "node:test";
 
-import { variable } from "../kit/program.js";
-import { eventually, limit } from "../kit/wait.js";
-import { API_KEY, api, SECRET, serve, startBackend } from "../standalone/server.js";
-import { User } from "../standalone/user.js";
+import { variable } from "../../kit/program.js";
+import { eventually, limit } from "../../kit/wait.js";
+import { API_KEY, api, SECRET, serve, startBackend } from "../../server/standalone/server.js";
+import { User } from "../../server/standalone/user.js";
 import { makeClone, Reader } from "./reader.js";
 
 /** @typedef {import("node:test").TestContext} TestContext */
@@ -92,7 +92,7 @@ test("the page of the backend packages", limit, async (t) => {
     await t.test(`${file} passes`, (t) => new Reader(t, folder, PAGE, {}).run(commands));
   }
   await t.test("the example for Django is from the team chat", () => {
-    const teamChat = readFileSync(new URL("../../docs/guide/team-chat.md", import.meta.url), "utf8");
+    const teamChat = readFileSync(new URL("../../../docs/guide/team-chat.md", import.meta.url), "utf8");
     const lines = new Reader(t, folder, PAGE, {}).unused.find(isForDjango)?.code.trim().split("\n");
     assert.deepEqual(lines?.filter((line) => !teamChat.includes(line)), []);
   });

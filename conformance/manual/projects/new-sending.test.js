@@ -2,9 +2,9 @@
 
 import { test } from "node:test";
 
-import { launchChromium } from "../kit/chromium.js";
-import { variable } from "../kit/program.js";
-import { checkSending, sendingLimit } from "../kit/sending.js";
+import { launchChromium } from "../../kit/chromium.js";
+import { variable } from "../../kit/program.js";
+import { checkSending, sendingLimit } from "../../kit/sending.js";
 import { Project } from "./program.js";
 import { enter, shows } from "./user.js";
 

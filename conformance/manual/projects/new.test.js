@@ -6,10 +6,10 @@ import { basename } from "node:path";
 import { test } from "node:test";
 import axe from "axe-core";
 
-import { NARROW, WIDE } from "../browser/character.js";
-import { chromiumForFile } from "../kit/chromium.js";
-import { variable } from "../kit/program.js";
-import { checkField, checkUserText } from "../kit/text.js";
+import { NARROW, WIDE } from "../../pages/browser/character.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { variable } from "../../kit/program.js";
+import { checkField, checkUserText } from "../../kit/text.js";
 import { Project } from "./program.js";
 import { enter, outlastLogin, reads, say, shows } from "./user.js";
 

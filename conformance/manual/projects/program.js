@@ -4,9 +4,9 @@ import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { holdPort } from "../kit/port.js";
-import { Program, variable } from "../kit/program.js";
-import { PATIENCE } from "../kit/wait.js";
+import { holdPort } from "../../kit/port.js";
+import { Program, variable } from "../../kit/program.js";
+import { PATIENCE } from "../../kit/wait.js";
 
 /** The line that a program prints when it listens, on standard output or in its log. */
 const LISTENING = /listening (?:on http:\/\/|address=)(\S+:\d+)/;

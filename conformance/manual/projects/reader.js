@@ -5,7 +5,7 @@ import { appendFileSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { Program } from "../kit/program.js";
+import { Program } from "../../kit/program.js";
 
 /**
  * Creates the reader's clone in `parent`, and returns its path. It has only what readers install from it. Their project
@@ -15,7 +15,7 @@ import { Program } from "../kit/program.js";
 export function makeClone(parent) {
   const clone = join(parent, "clone");
   mkdirSync(clone, { recursive: true });
-  symlinkSync(fileURLToPath(new URL("../../python", import.meta.url)), join(clone, "python"));
+  symlinkSync(fileURLToPath(new URL("../../../python", import.meta.url)), join(clone, "python"));
   return clone;
 }
 
@@ -33,7 +33,7 @@ export class Reader {
   constructor(t, folder, page, numbers) {
     this.#t = t;
     this.folder = folder;
-    const text = readFileSync(new URL(`../../docs/guide/${page}`, import.meta.url), "utf8");
+    const text = readFileSync(new URL(`../../../docs/guide/${page}`, import.meta.url), "utf8");
     this.unused = Array.from(text.matchAll(/^```(.*)\n([\s\S]*?)^```$/gm), ([, info = "", code = ""]) => ({
       info,
       code: code.replace(/\b\d+\b/g, (number) => `${numbers[number] ?? number}`),

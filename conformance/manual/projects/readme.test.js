@@ -7,10 +7,10 @@ import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { test } from "node:test";
 
-import { launchChromium } from "../kit/chromium.js";
-import { holdPort } from "../kit/port.js";
-import { variable } from "../kit/program.js";
-import { eventually, limit } from "../kit/wait.js";
+import { launchChromium } from "../../kit/chromium.js";
+import { holdPort } from "../../kit/port.js";
+import { variable } from "../../kit/program.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { makeClone, Reader } from "./reader.js";
 
 process.env.PATH = [dirname(variable("WINGBEAT_BINARY")), process.env.PATH].join(delimiter);

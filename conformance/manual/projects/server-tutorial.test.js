@@ -8,13 +8,13 @@ import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { after, describe, test } from "node:test";
 
-import { launchChromium } from "../kit/chromium.js";
-import { holdPort } from "../kit/port.js";
-import { variable } from "../kit/program.js";
-import { checkSending } from "../kit/sending.js";
-import { checkField, checkUserText } from "../kit/text.js";
-import { eventually, PATIENCE } from "../kit/wait.js";
-import { now, sign } from "../standalone/server.js";
+import { launchChromium } from "../../kit/chromium.js";
+import { holdPort } from "../../kit/port.js";
+import { variable } from "../../kit/program.js";
+import { checkSending } from "../../kit/sending.js";
+import { checkField, checkUserText } from "../../kit/text.js";
+import { eventually, PATIENCE } from "../../kit/wait.js";
+import { now, sign } from "../../server/standalone/server.js";
 import { makeClone, Reader } from "./reader.js";
 import { say, shows } from "./user.js";
 
@@ -415,7 +415,7 @@ async function openAsStranger(tutorial) {
   }
 }
 
-/** Ann writes to herself, and reads in two browsers. @param {Tutorial} tutorial @returns {import("../kit/sending.js").Adapter} */
+/** Ann writes to herself, and reads in two browsers. @param {Tutorial} tutorial @returns {import("../../kit/sending.js").Adapter} */
 function adapterFor(tutorial) {
   return {
     async open(page) {

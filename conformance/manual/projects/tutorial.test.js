@@ -5,9 +5,9 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { variable } from "../kit/program.js";
-import { checkUserText } from "../kit/text.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { variable } from "../../kit/program.js";
+import { checkUserText } from "../../kit/text.js";
 import { Project } from "./program.js";
 
 const browser = await chromiumForFile();

@@ -8,8 +8,8 @@ import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { Program, variable } from "../kit/program.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { Program, variable } from "../../kit/program.js";
 import { Frames } from "./frames.js";
 import { Project } from "./program.js";
 import { enter, outlastLogin, reads, say, shows } from "./user.js";

@@ -4,12 +4,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { WebSocket } from "ws";
 
-import { resumableFetch } from "../../js/stream.js";
-import { LongPoll, Socket } from "../../js/wingbeat.js";
-import { socketMaker } from "../kit/channel.js";
-import { holdAddress } from "../kit/port.js";
-import { eventually, limit } from "../kit/wait.js";
-import { api, serve, sign } from "../standalone/server.js";
+import { resumableFetch } from "../../../js/stream.js";
+import { LongPoll, Socket } from "../../../js/wingbeat.js";
+import { socketMaker } from "../../kit/channel.js";
+import { holdAddress } from "../../kit/port.js";
+import { eventually, limit } from "../../kit/wait.js";
+import { api, serve, sign } from "../../server/standalone/server.js";
 
 const TOPIC = "answer:7:a";
 const ALLOW = "--allow answer:{sub}:*";

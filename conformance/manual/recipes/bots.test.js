@@ -7,11 +7,11 @@ import { dirname, join } from "node:path";
 import { after, describe, test } from "node:test";
 import { WebSocket } from "ws";
 
-import { Socket } from "../../js/wingbeat.js";
-import { holdAddress } from "../kit/port.js";
-import { Program } from "../kit/program.js";
-import { eventually, limit, PATIENCE } from "../kit/wait.js";
-import { api, SECRET, serve, sign } from "../standalone/server.js";
+import { Socket } from "../../../js/wingbeat.js";
+import { holdAddress } from "../../kit/port.js";
+import { Program } from "../../kit/program.js";
+import { eventually, limit, PATIENCE } from "../../kit/wait.js";
+import { api, SECRET, serve, sign } from "../../server/standalone/server.js";
 import { blocksOf, createApplication, GUIDE } from "./recipes.js";
 
 const TOKEN_SECONDS = 4;
@@ -25,7 +25,7 @@ function edit(code, from, to) {
 }
 
 const PYTHON = /^```python\n(.*?)^```/ms.exec(page)[1];
-const inPython = (code) => [join(import.meta.dirname, "../sdk/.venv/bin/python"), "-u", "-c", code];
+const inPython = (code) => [join(import.meta.dirname, "../../packages/sdk/.venv/bin/python"), "-u", "-c", code];
 
 const home = await createApplication([]);
 after(() => rm(dirname(home), { recursive: true }));

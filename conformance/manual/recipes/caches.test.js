@@ -6,9 +6,9 @@ import { readFileSync } from "node:fs";
 import { createServer, request as forward } from "node:http";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { eventually, limit } from "../kit/wait.js";
-import { api, serve, sign } from "../standalone/server.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { eventually, limit } from "../../kit/wait.js";
+import { api, serve, sign } from "../../server/standalone/server.js";
 
 /** It awaits `put`, which rejects a response with `Vary: *`. It stores an event stream when that has ended. */
 const WORKER = `
@@ -30,7 +30,7 @@ async function answer(request) {
 const FILES = {
   "/": ["text/html", "<!doctype html>"],
   "/worker.js": ["text/javascript", WORKER],
-  "/phoenix.js": ["text/javascript", readFileSync(new URL("../node_modules/phoenix/priv/static/phoenix.mjs", import.meta.url))],
+  "/phoenix.js": ["text/javascript", readFileSync(new URL("../../node_modules/phoenix/priv/static/phoenix.mjs", import.meta.url))],
 };
 
 const browser = await chromiumForFile();

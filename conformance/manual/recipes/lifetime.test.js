@@ -9,11 +9,11 @@ import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { createServer } from "vite";
 
-import { launchChromium } from "../kit/chromium.js";
-import { holdAddress } from "../kit/port.js";
-import { Program } from "../kit/program.js";
-import { eventually, PATIENCE } from "../kit/wait.js";
-import { api, now, SECRET, serve, sign } from "../standalone/server.js";
+import { launchChromium } from "../../kit/chromium.js";
+import { holdAddress } from "../../kit/port.js";
+import { Program } from "../../kit/program.js";
+import { eventually, PATIENCE } from "../../kit/wait.js";
+import { api, now, SECRET, serve, sign } from "../../server/standalone/server.js";
 import { createApplication, FILES, PROGRAMS } from "./recipes.js";
 
 const TOKEN_SECONDS = 6;

@@ -4,10 +4,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { pathOf } from "../kit/installed.js";
-import { eventually, limit } from "../kit/wait.js";
-import { api, serve } from "../standalone/server.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { pathOf } from "../../kit/installed.js";
+import { eventually, limit } from "../../kit/wait.js";
+import { api, serve } from "../../server/standalone/server.js";
 import { block } from "./recipes.js";
 import { startSite } from "./site.js";
 

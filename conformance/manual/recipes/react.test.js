@@ -7,10 +7,10 @@ import { dirname, join } from "node:path";
 import { after, test } from "node:test";
 import { build } from "vite";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { Program } from "../kit/program.js";
-import { eventually, limit, PATIENCE } from "../kit/wait.js";
-import { api, serve } from "../standalone/server.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { Program } from "../../kit/program.js";
+import { eventually, limit, PATIENCE } from "../../kit/wait.js";
+import { api, serve } from "../../server/standalone/server.js";
 import { createApplication, FILES, GUIDE } from "./recipes.js";
 import { startSite } from "./site.js";
 

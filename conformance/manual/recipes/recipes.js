@@ -5,12 +5,12 @@ import { mkdir, symlink, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { installFolder } from "../package/application.js";
+import { installFolder } from "../../packages/package/application.js";
 
 /** @param {string} path relative to this file */
 const beside = (path) => fileURLToPath(new URL(path, import.meta.url));
 
-export const GUIDE = beside("../../docs/guide");
+export const GUIDE = beside("../../../docs/guide");
 
 /** The blocks of JavaScript on a page of the manual. @param {string} page */
 export function blocksOf(page) {
@@ -26,7 +26,7 @@ export function block(page, words) {
 }
 
 /** @param {string} name */
-const sseRecipe = (name) => readFileSync(beside(`../sse/recipes/${name}.js`), "utf8");
+const sseRecipe = (name) => readFileSync(beside(`../../server/sse/recipes/${name}.js`), "utf8");
 
 /** The files that the manual tells the reader to save, by name. */
 export const FILES = Object.fromEntries(
@@ -143,7 +143,7 @@ export async function createApplication(files) {
   for (const name of LIBRARIES) {
     const link = join(home, "node_modules", name);
     await mkdir(dirname(link), { recursive: true });
-    await symlink(beside(`../node_modules/${name}`), link);
+    await symlink(beside(`../../node_modules/${name}`), link);
   }
   for (const [name, text] of files) await writeFile(join(home, name), text);
   return home;

@@ -7,9 +7,9 @@ import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { build } from "vite";
 
-import { SendQueue } from "../../js/wingbeat.js";
-import { chromiumForFile } from "../kit/chromium.js";
-import { eventually, limit } from "../kit/wait.js";
+import { SendQueue } from "../../../js/wingbeat.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { block, createApplication, GUIDE } from "./recipes.js";
 
 const PAGE = /^```html\n(.*?)^```/ms.exec(readFileSync(join(GUIDE, "send-queue.md"), "utf8"))[1];

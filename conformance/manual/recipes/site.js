@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createServer, request as forward } from "node:http";
 import { connect } from "node:net";
 
-import { now, sign } from "../standalone/server.js";
+import { now, sign } from "../../server/standalone/server.js";
 
 /**
  * @param {import("node:test").TestContext} t

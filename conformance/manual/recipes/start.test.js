@@ -5,9 +5,9 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { eventually, limit } from "../kit/wait.js";
-import { serve } from "../standalone/server.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { eventually, limit } from "../../kit/wait.js";
+import { serve } from "../../server/standalone/server.js";
 import { block, GUIDE } from "./recipes.js";
 import { startSite } from "./site.js";
 

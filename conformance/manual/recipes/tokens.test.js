@@ -4,12 +4,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { WebSocket } from "ws";
 
-import * as client from "../../js/wingbeat.js";
-import { answered, socketMaker } from "../kit/channel.js";
-import { chromiumForFile } from "../kit/chromium.js";
-import { holdAddress } from "../kit/port.js";
-import { eventually, limit } from "../kit/wait.js";
-import { api, serve } from "../standalone/server.js";
+import * as client from "../../../js/wingbeat.js";
+import { answered, socketMaker } from "../../kit/channel.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { holdAddress } from "../../kit/port.js";
+import { eventually, limit } from "../../kit/wait.js";
+import { api, serve } from "../../server/standalone/server.js";
 import { FILES } from "./recipes.js";
 import { startSite, tokenOf } from "./site.js";
 

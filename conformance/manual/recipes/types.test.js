@@ -11,7 +11,7 @@ import { promisify } from "node:util";
 
 import { blocksOf, createApplication, FILES, GUIDE, PROGRAMS } from "./recipes.js";
 
-const TSC = fileURLToPath(new URL("../node_modules/.bin/tsc", import.meta.url));
+const TSC = fileURLToPath(new URL("../../node_modules/.bin/tsc", import.meta.url));
 
 const saved = Object.entries(FILES).map(([name, code]) => [name.replace(".js", ".ts"), code]);
 const home = await createApplication([...saved, ...PROGRAMS.map(({ name, code }) => [`${name}.main.ts`, code])]);

@@ -7,9 +7,9 @@ import { test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { JSDOM } from "jsdom";
 
-import { FakeServer } from "../../js/testing.js";
-import { Socket } from "../../js/wingbeat.js";
-import { eventually, limit } from "../kit/wait.js";
+import { FakeServer } from "../../../js/testing.js";
+import { Socket } from "../../../js/wingbeat.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { createApplication, FILES } from "./recipes.js";
 
 test("the chat loads after a failure, shows who is there, sends, and leaves with its component", limit, async (t) => {

@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { test } from "node:test";
 
-import { skipWithout } from "../kit/installed.js";
-import { variable } from "../kit/program.js";
-import { eventually, limit, PATIENCE } from "../kit/wait.js";
-import { User } from "../standalone/user.js";
+import { skipWithout } from "../../kit/installed.js";
+import { variable } from "../../kit/program.js";
+import { eventually, limit, PATIENCE } from "../../kit/wait.js";
+import { User } from "../../server/standalone/user.js";
 import { buildExample, startExample } from "./example.js";
 
 const options = { ...limit, skip: skipWithout("redis-server") };

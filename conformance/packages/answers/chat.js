@@ -6,14 +6,14 @@ import { randomUUID } from "node:crypto";
 import { PassThrough } from "node:stream";
 import { WebSocket } from "ws";
 
-import { AnswerFailed, Api, signToken } from "../../js/backend-node.js";
-import { resumableFetch, watchAnswers } from "../../js/stream.js";
-import { Socket } from "../../js/wingbeat.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { eventually, PATIENCE } from "../kit/wait.js";
+import { AnswerFailed, Api, signToken } from "../../../js/backend-node.js";
+import { resumableFetch, watchAnswers } from "../../../js/stream.js";
+import { Socket } from "../../../js/wingbeat.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { eventually, PATIENCE } from "../../kit/wait.js";
 
 /** @import { TestContext } from "node:test" */
-/** @import { AnswerState } from "../../js/stream.js" */
+/** @import { AnswerState } from "../../../js/stream.js" */
 /** @import { AnswerCluster } from "./cluster.js" */
 /** @typedef {{topic: string, answer: string}} Ticket */
 

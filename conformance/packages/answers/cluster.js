@@ -2,11 +2,11 @@
 
 import { randomBytes } from "node:crypto";
 
-import { Broker } from "../kit/brokers.js";
-import { holdAddress } from "../kit/port.js";
-import { variable } from "../kit/program.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { Node } from "../nodes/cluster.js";
+import { Broker } from "../../kit/brokers.js";
+import { holdAddress } from "../../kit/port.js";
+import { variable } from "../../kit/program.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { Node } from "../../cluster/nodes/cluster.js";
 import { blockWith } from "./manual.js";
 
 /** The value of an option in the manual's command. @param {string} name */

@@ -8,10 +8,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { holdPort, isListening } from "../kit/port.js";
-import { Program } from "../kit/program.js";
-import { PATIENCE } from "../kit/wait.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { holdPort, isListening } from "../../kit/port.js";
+import { Program } from "../../kit/program.js";
+import { PATIENCE } from "../../kit/wait.js";
 import { ask, click, EXAMPLE, NOTES, openTab } from "./example.js";
 import { blockWith } from "./manual.js";
 

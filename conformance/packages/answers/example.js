@@ -7,15 +7,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { holdPort } from "../kit/port.js";
-import { Program } from "../kit/program.js";
-import { eventually } from "../kit/wait.js";
+import { holdPort } from "../../kit/port.js";
+import { Program } from "../../kit/program.js";
+import { eventually } from "../../kit/wait.js";
 import { AnswerCluster } from "./cluster.js";
 import { startModel } from "./model.js";
 
 /** @typedef {import("playwright-core").Page} Page */
 
-export const EXAMPLE = fileURLToPath(new URL("../../examples/ai-chat", import.meta.url));
+export const EXAMPLE = fileURLToPath(new URL("../../../examples/ai-chat", import.meta.url));
 export const PYTHON = join(EXAMPLE, ".venv/bin/python");
 
 /** Installs what the example lacks, and builds its page with the client of WINGBEAT_BINARY. */

@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { skipWithout } from "../kit/installed.js";
-import { checkField, checkUserText } from "../kit/text.js";
-import { eventually, limit } from "../kit/wait.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { skipWithout } from "../../kit/installed.js";
+import { checkField, checkUserText } from "../../kit/text.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { ask, buildExample, click, openIn, openTab, startExample, untilFinished, untilShows } from "./example.js";
 
 const options = { ...limit, skip: skipWithout("redis-server") };

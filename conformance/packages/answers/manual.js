@@ -12,7 +12,7 @@ export function blocksOf(page) {
 export const filesOf = (page) => Object.fromEntries(blocksOf(page).flatMap(({ file, code }) => (file ? [[file, code]] : [])));
 
 /** @param {string} name */
-export const readPage = (name) => readFileSync(new URL(`../../docs/guide/${name}`, import.meta.url), "utf8");
+export const readPage = (name) => readFileSync(new URL(`../../../docs/guide/${name}`, import.meta.url), "utf8");
 
 /** Returns the code of the first block with this text. @param {string} text */
 export function blockWith(text) {

@@ -5,9 +5,9 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { skipWithout } from "../kit/installed.js";
-import { limit } from "../kit/wait.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { skipWithout } from "../../kit/installed.js";
+import { limit } from "../../kit/wait.js";
 import { ask, click, EXAMPLE } from "./example.js";
 import { blockWith } from "./manual.js";
 import { startManualSite, untilBothShow } from "./sites.js";

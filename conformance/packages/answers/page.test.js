@@ -5,9 +5,9 @@ import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { skipWithout } from "../kit/installed.js";
-import { limit } from "../kit/wait.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { skipWithout } from "../../kit/installed.js";
+import { limit } from "../../kit/wait.js";
 import { ask, buildExample, click, NOTES, openTab, startExample, untilFinished, untilShows } from "./example.js";
 
 const options = { ...limit, skip: skipWithout("redis-server") };

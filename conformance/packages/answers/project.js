@@ -12,9 +12,9 @@ import { pipeline } from "node:stream/promises";
 import { after } from "node:test";
 import { build } from "rolldown";
 
-import { signToken } from "../../js/backend-node.js";
-import { holdPort } from "../kit/port.js";
-import { Program, variable } from "../kit/program.js";
+import { signToken } from "../../../js/backend-node.js";
+import { holdPort } from "../../kit/port.js";
+import { Program, variable } from "../../kit/program.js";
 import { PYTHON } from "./example.js";
 
 /** @import { TestContext } from "node:test" */

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { skipWithout } from "../kit/installed.js";
-import { eventually, limit } from "../kit/wait.js";
+import { skipWithout } from "../../kit/installed.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { Chat } from "./chat.js";
 import { AnswerCluster } from "./cluster.js";
 import { exposeTimeLimits } from "./time_limits.js";

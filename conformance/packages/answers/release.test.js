@@ -7,9 +7,9 @@ import { test } from "node:test";
 import { createOpenAICompatible } from "@ai-sdk/openai-compatible";
 import { jsonSchema, tool } from "ai";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { skipWithout } from "../kit/installed.js";
-import { eventually, limit } from "../kit/wait.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { skipWithout } from "../../kit/installed.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { AnswerCluster } from "./cluster.js";
 import { ask, buildExample, click, NOTES, openIn, startExample, untilFinished, untilShows } from "./example.js";
 import { filesOf } from "./manual.js";

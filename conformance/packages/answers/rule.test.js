@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { beforeEach, test } from "node:test";
 
-import { watchAnswers } from "../../js/stream.js";
-import { broadcast, pass, quietSocket, replay, resetClock, TOPIC } from "../../js/tests/fake_answers.js";
+import { watchAnswers } from "../../../js/stream.js";
+import { broadcast, pass, quietSocket, replay, resetClock, TOPIC } from "../../../js/tests/fake_answers.js";
 
 const TABLE = JSON.parse(readFileSync(new URL("../sdk/answer-states.json", import.meta.url), "utf8"));
 

@@ -5,9 +5,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { skipWithout } from "../kit/installed.js";
-import { randomNumbers } from "../kit/random.js";
-import { eventually, limit } from "../kit/wait.js";
+import { skipWithout } from "../../kit/installed.js";
+import { randomNumbers } from "../../kit/random.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { Chat } from "./chat.js";
 import { AnswerCluster } from "./cluster.js";
 import { exposeTimeLimits } from "./time_limits.js";

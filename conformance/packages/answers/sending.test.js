@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 
-import { launchChromium } from "../kit/chromium.js";
-import { skipWithout } from "../kit/installed.js";
-import { checkSending, sendingLimit } from "../kit/sending.js";
-import { eventually } from "../kit/wait.js";
+import { launchChromium } from "../../kit/chromium.js";
+import { skipWithout } from "../../kit/installed.js";
+import { checkSending, sendingLimit } from "../../kit/sending.js";
+import { eventually } from "../../kit/wait.js";
 import { buildExample, startExample } from "./example.js";
 
 const ANSWER = "Because.";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 
-import { eventually } from "../kit/wait.js";
+import { eventually } from "../../kit/wait.js";
 import { AnswerCluster } from "./cluster.js";
 import { click, openIn, openTab, startExample } from "./example.js";
 import { filesOf, readPage } from "./manual.js";

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { skipWithout } from "../kit/installed.js";
-import { eventually, limit } from "../kit/wait.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { skipWithout } from "../../kit/installed.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { ask, buildExample, click } from "./example.js";
 import { startExampleSite, startManualSite, untilBothShow } from "./sites.js";
 

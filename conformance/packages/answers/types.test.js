@@ -9,7 +9,7 @@ import { buildExample, EXAMPLE, PYTHON } from "./example.js";
 
 test("the example's TypeScript and Python pass their type checks", () => {
   buildExample();
-  const mypy = join(EXAMPLE, "../../conformance/sdk/.venv/bin/mypy");
+  const mypy = join(EXAMPLE, "../../conformance/packages/sdk/.venv/bin/mypy");
   for (const [program, ...args] of [
     ["npm", "run", "check"],
     [mypy, "--strict", "--python-executable", PYTHON, "backend", "run.py"],

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
-import { variable } from "../kit/program.js";
+import { variable } from "../../kit/program.js";
 
 const run = promisify(execFile);
 

@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { reactive } from "vue";
 
-import { FakeServer } from "../../js/testing.js";
-import { Presence, Socket } from "../../js/wingbeat.js";
-import { answer } from "../kit/channel.js";
-import { eventually, limit } from "../kit/wait.js";
+import { FakeServer } from "../../../js/testing.js";
+import { Presence, Socket } from "../../../js/wingbeat.js";
+import { answer } from "../../kit/channel.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { SERVERS } from "./servers.js";
 
 function connect(t, server, claims = { sub: "ann" }, options = {}) {

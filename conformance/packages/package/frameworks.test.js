@@ -10,13 +10,13 @@ import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { createServer } from "vite";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { api, now, serve, sign } from "../standalone/server.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { api, now, serve, sign } from "../../server/standalone/server.js";
 import { installFolder } from "./application.js";
 
 const beside = (path) => fileURLToPath(new URL(path, import.meta.url));
-const guide = await readFile(beside("../../docs/guide/browser-client.md"), "utf8");
-const reactGuide = await readFile(beside("../../docs/guide/react.md"), "utf8");
+const guide = await readFile(beside("../../../docs/guide/browser-client.md"), "utf8");
+const reactGuide = await readFile(beside("../../../docs/guide/react.md"), "utf8");
 
 /** The application around the guide's code. `show.React(user)` and `show.Vue(user)` render the page of a user, or of `null`. */
 const APP = `
@@ -104,7 +104,7 @@ before(async () => {
   await writeFile(join(home, "renderer.js"), RENDERER);
   await writeFile(join(home, "index.html"), '<div id="react"></div><div id="vue"></div><script type="module" src="/app.js"></script>');
   for (const name of ["react", "react-dom", "vue"]) {
-    await symlink(beside(`../node_modules/${name}`), join(home, "node_modules", name));
+    await symlink(beside(`../../node_modules/${name}`), join(home, "node_modules", name));
   }
   // Vite would reload the page if it found the runtime of JSX only while it serves the page.
   const optimizeDeps = { include: ["react/jsx-dev-runtime"] };

@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
-import { FakeServer } from "../../js/testing.js";
-import { eventually } from "../kit/wait.js";
+import { FakeServer } from "../../../js/testing.js";
+import { eventually } from "../../kit/wait.js";
 import { LIBRARIES } from "./react.js";
 
 globalThis.IS_REACT_ACT_ENVIRONMENT = true;

@@ -1,7 +1,7 @@
 // A transport around that of the fake server. It holds each frame back until the test releases it, so that a test can
 // mount, broadcast or cut at any point of an exchange.
 
-/** @typedef {import("../../js/wingbeat/connection/transport.js").Transport} Transport */
+/** @typedef {import("../../../js/wingbeat/connection/transport.js").Transport} Transport */
 
 export class Lag {
   /** @type {Record<"up" | "down", (() => void)[]>} */

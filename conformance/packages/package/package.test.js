@@ -25,10 +25,10 @@ let entry;
 
 before(async () => {
   home = await installFolder();
-  await symlink(beside("../node_modules/react"), join(home, "node_modules/react"));
+  await symlink(beside("../../node_modules/react"), join(home, "node_modules/react"));
   await mkdir(join(home, "node_modules/@types"));
-  for (const name of ["ai", "@ai-sdk"]) await symlink(beside(`../node_modules/${name}`), join(home, "node_modules", name));
-  await symlink(beside("../node_modules/@types/react"), join(home, "node_modules/@types/react"));
+  for (const name of ["ai", "@ai-sdk"]) await symlink(beside(`../../node_modules/${name}`), join(home, "node_modules", name));
+  await symlink(beside("../../node_modules/@types/react"), join(home, "node_modules/@types/react"));
   entry = await realpath(join(home, "node_modules/wingbeat/wingbeat.js"));
 });
 
@@ -62,7 +62,7 @@ function namesOf(value) {
 }
 
 for (const name of ["phoenix", "phoenix17"]) {
-  const folder = beside(`../node_modules/${name}/`);
+  const folder = beside(`../../node_modules/${name}/`);
   const file = join(folder, "priv/static/phoenix.mjs");
   const { version } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
 
@@ -87,7 +87,7 @@ for (const name of ["phoenix", "phoenix17"]) {
 }
 
 test("passes the tests of its sources", async () => {
-  await cp(beside("../../js/tests"), join(home, "tests"), { recursive: true });
+  await cp(beside("../../../js/tests"), join(home, "tests"), { recursive: true });
   // These tests import internal modules, which the package does not export.
   await rm(join(home, "tests/serializer.test.js"));
   await rm(join(home, "tests/refusal.test.js"));
@@ -139,7 +139,7 @@ test("has types for the AI SDK that keep an application's own message type", asy
   // The SDK's own declarations need packages that it doesn't install.
   const options = ["--noEmit", "--strict", "--target", "es2022", "--skipLibCheck", "--types", ""];
   for (const [module, ...files] of [["nodenext", "chat.mts", "chat.cts"], ["preserve", "chat.mts"]]) {
-    const tsc = run(beside("../node_modules/.bin/tsc"), [...options, "--module", module, ...files], { cwd: home });
+    const tsc = run(beside("../../node_modules/.bin/tsc"), [...options, "--module", module, ...files], { cwd: home });
     await tsc.catch(({ stdout }) => assert.fail(`${module}: ${stdout}`));
   }
 });
@@ -147,7 +147,7 @@ test("has types for the AI SDK that keep an application's own message type", asy
 test("has one copy of wingbeat/stream in a page that also uses the AI SDK, and none of the backend", async () => {
   await writeFile(join(home, "page.js"), 'export * from "wingbeat/ai-sdk"; export * from "wingbeat/stream";');
   const options = ["page.js", "--no-comments", "--external", "ai,@ai-sdk/react,react"];
-  const { stdout } = await run(beside("../node_modules/.bin/rolldown"), options, { cwd: home });
+  const { stdout } = await run(beside("../../node_modules/.bin/rolldown"), options, { cwd: home });
   assert.deepEqual(["function watchAnswers", "idempotency-key"].map((mark) => stdout.split(mark).length - 1), [1, 0]);
 });
 
@@ -180,7 +180,7 @@ test("has types for CommonJS and for ES modules", async () => {
   for (const file of files) await writeFile(join(home, file), code);
   const options = ["--noEmit", "--strict", "--target", "es2022", "--skipLibCheck", "false", "--types", ""];
   for (const module of ["node16", "nodenext", "preserve"]) {
-    const tsc = run(beside("../node_modules/.bin/tsc"), [...options, "--module", module, ...files], { cwd: home });
+    const tsc = run(beside("../../node_modules/.bin/tsc"), [...options, "--module", module, ...files], { cwd: home });
     await tsc.catch(({ stdout }) => assert.fail(`${module}: ${stdout}`));
   }
 });
@@ -195,7 +195,7 @@ test("keeps its entries apart, so that a page loads only what it imports", async
   };
   for (const name of Object.keys(marks)) {
     await writeFile(join(home, "page.js"), `export * from "${name}";`);
-    const { stdout } = await run(beside("../node_modules/.bin/rolldown"), ["page.js", "--no-comments"], { cwd: home });
+    const { stdout } = await run(beside("../../node_modules/.bin/rolldown"), ["page.js", "--no-comments"], { cwd: home });
     assert.deepEqual(Object.keys(marks).filter((other) => stdout.includes(marks[other])), [name]);
   }
 });
@@ -209,7 +209,7 @@ test("lets a bundler drop what a page does not import, and has one copy of the c
     ['export { Presence, Socket } from "wingbeat"; export * from "wingbeat/react";', [1, 1, 0, 1]],
   ]) {
     await writeFile(join(home, "page.js"), code);
-    const { stdout } = await run(beside("../node_modules/.bin/rolldown"), ["page.js", "--no-comments"], { cwd: home });
+    const { stdout } = await run(beside("../../node_modules/.bin/rolldown"), ["page.js", "--no-comments"], { cwd: home });
     assert.deepEqual(marks.map((mark) => stdout.split(mark).length - 1), expected, code);
   }
 });
@@ -237,14 +237,14 @@ test("with a path but no page, reports one error and lets the process end", asyn
 });
 
 test("types what a topic declares, and nothing else", async () => {
-  await cp(beside("../node_modules/@types/phoenix"), join(home, "node_modules/@types/phoenix"), { recursive: true });
+  await cp(beside("../../node_modules/@types/phoenix"), join(home, "node_modules/@types/phoenix"), { recursive: true });
   await cp(beside("app.ts"), join(home, "app.ts"));
-  const guide = await readFile(beside("../../docs/guide/browser-reference.md"), "utf8");
+  const guide = await readFile(beside("../../../docs/guide/browser-reference.md"), "utf8");
   await writeFile(join(home, "guide.ts"), /^```ts\n(.*?)^```/ms.exec(guide)[1]);
   await cp(beside("hooks.ts"), join(home, "hooks.ts"));
-  const reactGuide = await readFile(beside("../../docs/guide/react.md"), "utf8");
+  const reactGuide = await readFile(beside("../../../docs/guide/react.md"), "utf8");
   await writeFile(join(home, "react-guide.ts"), /^```ts\n(.*?)^```/ms.exec(reactGuide)[1]);
-  const tsc = beside("../node_modules/.bin/tsc");
+  const tsc = beside("../../node_modules/.bin/tsc");
   const options = ["--noEmit", "--strict", "--target", "es2022", "--skipLibCheck", "false", "--types", ""];
   for (const [module, resolution] of [["nodenext", "nodenext"], ["esnext", "bundler"]]) {
     const modules = ["--module", module, "--moduleResolution", resolution];
@@ -268,7 +268,7 @@ test("installs beside each version of the AI SDK that its manual names", async (
 });
 
 test("knows the generated types, and agrees with the server on which values fit them", async () => {
-  const folder = "../../crates/channels/tests/typescript";
+  const folder = "../../../crates/channels/tests/typescript";
   await cp(beside(`${folder}/channels.ts`), join(home, "channels.ts"));
   await writeFile(join(home, "routes.ts"), (await readFile(beside("routes.ts"), "utf8")).replace(folder, "."));
   const { pushed, sent, wrong } = JSON.parse(await readFile(beside(`${folder}/values.json`), "utf8"));
@@ -284,14 +284,14 @@ test("knows the generated types, and agrees with the server on which values fit 
   ];
   await writeFile(join(home, "values.ts"), lines.join("\n"));
   const options = ["--noEmit", "--strict", "--target", "es2022", "--module", "nodenext", "--types", ""];
-  const tsc = run(beside("../node_modules/.bin/tsc"), [...options, "routes.ts", "values.ts"], { cwd: home });
+  const tsc = run(beside("../../node_modules/.bin/tsc"), [...options, "routes.ts", "values.ts"], { cwd: home });
   await tsc.catch(({ stdout }) => assert.fail(stdout));
 });
 
 test("has small hooks and a small fake", async (t) => {
   for (const [name, limit] of [["react", 3 * 1024], ["testing", 4 * 1024]]) {
     const options = ["--external", "react,./wingbeat.js", "--minify", "--no-comments", "--file", join(home, "bundle.js")];
-    await run(beside("../node_modules/.bin/rolldown"), [join(dirname(entry), `${name}.js`), ...options]);
+    await run(beside("../../node_modules/.bin/rolldown"), [join(dirname(entry), `${name}.js`), ...options]);
     const bundle = await readFile(join(home, "bundle.js"));
     const gzip = gzipSync(bundle).length;
     t.diagnostic(`wingbeat/${name}: ${bundle.length} bytes, ${gzip} by gzip`);
@@ -301,7 +301,7 @@ test("has small hooks and a small fake", async (t) => {
 
 test("is small, and needs nothing", async (t) => {
   const file = join(home, "bundle.js");
-  await run(beside("../node_modules/.bin/rolldown"), [entry, "--format", "esm", "--minify", "--no-comments", "--file", file]);
+  await run(beside("../../node_modules/.bin/rolldown"), [entry, "--format", "esm", "--minify", "--no-comments", "--file", file]);
   const bundle = await readFile(file);
   const [brotli, gzip] = [brotliCompressSync(bundle).length, gzipSync(bundle).length];
   t.diagnostic(`${bundle.length} bytes, ${brotli} by brotli, ${gzip} by gzip`);

@@ -8,7 +8,7 @@ import { basename, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { JSDOM } from "jsdom";
 
-const MODULES = { 18: "react18/node_modules", 19: "../node_modules" };
+const MODULES = { 18: "react18/node_modules", 19: "../../node_modules" };
 
 const { window } = new JSDOM();
 Object.assign(globalThis, { window, document: window.document });
@@ -21,7 +21,7 @@ Object.assign(globalThis, { window, document: window.document });
 async function loadReact(version) {
   const folder = await realpath(await mkdtemp(join(tmpdir(), "wingbeat-react-")));
   process.on("exit", () => rmSync(folder, { recursive: true }));
-  await cp(join(import.meta.dirname, "../../js"), folder, { recursive: true, filter: (path) => basename(path) !== "tests" });
+  await cp(join(import.meta.dirname, "../../../js"), folder, { recursive: true, filter: (path) => basename(path) !== "tests" });
   await symlink(join(import.meta.dirname, MODULES[version]), join(folder, "node_modules"));
   const require = createRequire(join(folder, "react.js"));
   const react = ["react", "react-dom", "react-dom/server", "react-dom/client"].map((name) => require(name));

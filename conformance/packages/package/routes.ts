@@ -3,7 +3,7 @@
 
 import { cachedToken, type Channel, Presence, Socket } from "wingbeat";
 import { resumableFetch } from "wingbeat/stream";
-import type { BoardTopic, Routes } from "../../crates/channels/tests/typescript/channels.js";
+import type { BoardTopic, Routes } from "../../../crates/channels/tests/typescript/channels.js";
 
 const authToken = cachedToken(() => fetch("/token"), { user: 7, onLogout: () => socket.disconnect() });
 const socket: Socket<Routes> = new Socket<Routes>("/socket", { authToken });

@@ -10,8 +10,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextTask, setTimeout as pause } from "node:timers/promises";
 
-import { randomNumbers } from "../kit/random.js";
-import { eventually, PATIENCE } from "../kit/wait.js";
+import { randomNumbers } from "../../kit/random.js";
+import { eventually, PATIENCE } from "../../kit/wait.js";
 import { Lag } from "./lagging.js";
 import { LIBRARIES } from "./react.js";
 import { SERVERS } from "./servers.js";

@@ -2,14 +2,14 @@
 
 import { WebSocket } from "ws";
 
-import { FakeServer } from "../../js/testing.js";
-import { Socket } from "../../js/wingbeat.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { eventually, PATIENCE } from "../kit/wait.js";
-import { api, serve, sign } from "../standalone/server.js";
+import { FakeServer } from "../../../js/testing.js";
+import { Socket } from "../../../js/wingbeat.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { eventually, PATIENCE } from "../../kit/wait.js";
+import { api, serve, sign } from "../../server/standalone/server.js";
 
 /** @typedef {import("node:test").TestContext} TestContext */
-/** @typedef {import("../../js/testing.js").Claims} Claims */
+/** @typedef {import("../../../js/testing.js").Claims} Claims */
 
 const HISTORY = ["board:*", "inbox:*"];
 
@@ -23,7 +23,7 @@ class Fake extends FakeServer {
 }
 
 class Real {
-  /** @type {Map<string, {socket: Socket, channel: import("../../js/wingbeat.js").Channel}>} by topic and user */
+  /** @type {Map<string, {socket: Socket, channel: import("../../../js/wingbeat.js").Channel}>} by topic and user */
   #others = new Map();
   /** @type {Map<string, Claims["topics"]>} the permissions that `revoke` has changed, by user */
   #changed = new Map();
@@ -81,7 +81,7 @@ class Real {
 
   /**
    * Unlike the fake, this can't take away what a pattern with `*` grants.
-   * @param {string} id @param {string} topic @param {import("../../js/testing.js").Permission[]} [permissions]
+   * @param {string} id @param {string} topic @param {import("../../../js/testing.js").Permission[]} [permissions]
    */
   async revoke(id, topic, permissions = []) {
     this.#changed.set(id, { ...this.#changed.get(id), [topic]: permissions });

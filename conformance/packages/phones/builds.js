@@ -8,7 +8,7 @@ import { delimiter, join } from "node:path";
 import { after } from "node:test";
 import { promisify } from "node:util";
 
-import { pathOf, skipWithout } from "../kit/installed.js";
+import { pathOf, skipWithout } from "../../kit/installed.js";
 
 /** Debian's OkHttp, Okio, and Android's `org.json`. PHONES_CLASSPATH replaces them, to try other versions. */
 const JARS =

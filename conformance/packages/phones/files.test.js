@@ -5,8 +5,8 @@ import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { pathOf } from "../kit/installed.js";
-import { limit } from "../kit/wait.js";
+import { pathOf } from "../../kit/installed.js";
+import { limit } from "../../kit/wait.js";
 import { run, skipWithoutDart } from "./builds.js";
 
 const read = (path) => readFileSync(new URL(path, import.meta.url), "utf8");
@@ -14,7 +14,7 @@ const read = (path) => readFileSync(new URL(path, import.meta.url), "utf8");
 for (const path of ["android/WingbeatStream.java", "flutter/wingbeat_stream.dart"]) {
   test(`the manual links to ${path}`, () => {
     assert.ok(existsSync(new URL(path, import.meta.url)));
-    assert.ok(read("../../docs/guide/phones.md").includes(`(../../conformance/phones/${path})`));
+    assert.ok(read("../../../docs/guide/phones.md").includes(`(../../conformance/packages/phones/${path})`));
   });
 }
 

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 
-import { Program } from "../kit/program.js";
-import { eventually } from "../kit/wait.js";
-import { sign } from "../standalone/server.js";
+import { Program } from "../../kit/program.js";
+import { eventually } from "../../kit/wait.js";
+import { sign } from "../../server/standalone/server.js";
 
 /** @typedef {{ topic: string, event: string, payload: any }} Message */
 

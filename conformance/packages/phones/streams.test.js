@@ -6,11 +6,11 @@ import { createServer } from "node:http";
 import { before, describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { BROKERS, Broker } from "../kit/brokers.js";
-import { holdAddress } from "../kit/port.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { limit } from "../kit/wait.js";
-import { api, now, serve, sign } from "../standalone/server.js";
+import { BROKERS, Broker } from "../../kit/brokers.js";
+import { holdAddress } from "../../kit/port.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { limit } from "../../kit/wait.js";
+import { api, now, serve, sign } from "../../server/standalone/server.js";
 import { PLATFORMS } from "./builds.js";
 import { Phone } from "./phone.js";
 

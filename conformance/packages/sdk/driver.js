@@ -4,9 +4,9 @@
 import { randomUUID } from "node:crypto";
 import { EventEmitter, once } from "node:events";
 
-import { Program } from "../kit/program.js";
-import { PATIENCE } from "../kit/wait.js";
-import { API_KEY } from "../standalone/server.js";
+import { Program } from "../../kit/program.js";
+import { PATIENCE } from "../../kit/wait.js";
+import { API_KEY } from "../../server/standalone/server.js";
 
 /** Values that JSON lacks. A driver turns them into those of its language. */
 export const special = {

@@ -7,11 +7,11 @@ import { Readable } from "node:stream";
 import { test } from "node:test";
 import { inspect, promisify } from "node:util";
 
-import { Api as WebApi } from "../../js/backend.js";
-import { FakeApi } from "../../js/backend/testing.js";
-import { AnswerFailed, Api, signToken, WingbeatError } from "../../js/backend-node.js";
-import { limit } from "../kit/wait.js";
-import { API_KEY, SECRET, serve } from "../standalone/server.js";
+import { Api as WebApi } from "../../../js/backend.js";
+import { FakeApi } from "../../../js/backend/testing.js";
+import { AnswerFailed, Api, signToken, WingbeatError } from "../../../js/backend-node.js";
+import { limit } from "../../kit/wait.js";
+import { API_KEY, SECRET, serve } from "../../server/standalone/server.js";
 import { Gateway, page } from "./gateway.js";
 
 async function setUp(t) {
@@ -197,7 +197,7 @@ test("a connection that was idle for 30 s is not used, even if no timer has fire
 
 test("a process exits while its connections are idle", limit, async (t) => {
   const { gateway } = await setUp(t);
-  const code = `import { Api } from "${new URL("../../js/backend-node.js", import.meta.url)}";
+  const code = `import { Api } from "${new URL("../../../js/backend-node.js", import.meta.url)}";
     const api = new Api("${gateway.url}", "${API_KEY}", { timeoutMs: 60_000 });
     await Promise.all(Array.from({ length: 100 }, () => api.broadcast("inbox:7", "news")));
     await api.stream("answer:1", ["a"], { onEnd() {} });

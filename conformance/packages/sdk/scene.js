@@ -2,11 +2,11 @@
 
 import { randomUUID } from "node:crypto";
 
-import { api as callDirectly, sign } from "../standalone/server.js";
-import { User } from "../standalone/user.js";
+import { api as callDirectly, sign } from "../../server/standalone/server.js";
+import { User } from "../../server/standalone/user.js";
 import { Gateway } from "./gateway.js";
 
-/** @typedef {import("../kit/program.js").Program} Server */
+/** @typedef {import("../../kit/program.js").Program} Server */
 /** @typedef {Awaited<ReturnType<typeof setUp>>} Scene */
 /** @typedef {Record<string, (scene: Scene) => Promise<void>>} Cases by their names */
 

@@ -3,5 +3,5 @@
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 python3 -m venv "$here/.venv"
-"$here/.venv/bin/pip" install -q -r "$here/requirements.txt" --editable "$here/../../python[client]"
+"$here/.venv/bin/pip" install -q -r "$here/requirements.txt" --editable "$here/../../../python[client]"
 touch "$here/.venv/done"

@@ -2,8 +2,8 @@
 
 import { test } from "node:test";
 
-import { limit } from "../kit/wait.js";
-import { serve } from "../standalone/server.js";
+import { limit } from "../../kit/wait.js";
+import { serve } from "../../server/standalone/server.js";
 import { ANSWERS, INTERRUPTIONS } from "./cases/answers.js";
 import { ARGUMENTS } from "./cases/arguments.js";
 import { CALLS } from "./cases/calls.js";

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
-import { FaultyProxy } from "../kit/proxy.js";
-import { limit } from "../kit/wait.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { limit } from "../../kit/wait.js";
 import { app, openProbe, TRANSPORTS } from "./chromium.js";
 
 for (const [name, options] of TRANSPORTS) {

@@ -6,9 +6,9 @@ import { after } from "node:test";
 import { fileURLToPath } from "node:url";
 import { chromium } from "playwright-core";
 
-import { launchChromium } from "../kit/chromium.js";
-import { holdPort } from "../kit/port.js";
-import { referenceAppForFile } from "../kit/program.js";
+import { launchChromium } from "../../kit/chromium.js";
+import { holdPort } from "../../kit/port.js";
+import { referenceAppForFile } from "../../kit/program.js";
 
 /** The options of the probe for each transport. */
 export const TRANSPORTS = Object.entries({ WebSocket: {}, "long poll": { longPoll: true } });

@@ -5,8 +5,8 @@ import { once } from "node:events";
 import { test } from "node:test";
 import { WebSocketServer } from "ws";
 
-import { FaultyProxy } from "../kit/proxy.js";
-import { limit } from "../kit/wait.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { limit } from "../../kit/wait.js";
 import { app, openProbe } from "./chromium.js";
 
 /** Connects the page's global `client` to a server that the test controls, and returns the server's end. */

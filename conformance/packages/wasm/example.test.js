@@ -5,9 +5,9 @@ import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 
-import { FaultyProxy } from "../kit/proxy.js";
-import { checkField, checkUserText } from "../kit/text.js";
-import { limit } from "../kit/wait.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { checkField, checkUserText } from "../../kit/text.js";
+import { limit } from "../../kit/wait.js";
 import { app, openPage } from "./chromium.js";
 
 const read = (path) => readFile(new URL(path, import.meta.url));
@@ -58,7 +58,7 @@ test("the example shows a message as unconfirmed until it comes back", limit, as
 });
 
 test("the example is as small as the guide says", async (t) => {
-  const guide = String(await read("../../docs/guide/channels-client.md"));
+  const guide = String(await read("../../../docs/guide/channels-client.md"));
   const promised = Number(/less than (\d+) KiB with `gzip -9`/.exec(guide)?.[1]);
   const size = gzipSync(await read("example/pkg/example_bg.wasm"), { level: 9 }).length / 1024;
   t.diagnostic(`${size.toFixed(1)} KiB`);

@@ -6,9 +6,9 @@ import { readFile } from "node:fs/promises";
 import { describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { holdAddress } from "../kit/port.js";
-import { eventually, limit } from "../kit/wait.js";
-import { api, now, serve, sign } from "../standalone/server.js";
+import { holdAddress } from "../../kit/port.js";
+import { eventually, limit } from "../../kit/wait.js";
+import { api, now, serve, sign } from "../../server/standalone/server.js";
 import { freezableContext, openProbe } from "./chromium.js";
 
 const FLAGS = "--allow inbox:{sub} --history inbox:*";
@@ -118,7 +118,7 @@ describe("the guide's program with a token function", { concurrency: true }, () 
 
   test("is the one in the guide", async () => {
     const read = async (path) => /^async fn follow_inbox\(.*?^\}/ms.exec(await readFile(new URL(path, import.meta.url), "utf8"))[0];
-    const inGuide = await read("../../docs/guide/channels-client.md");
+    const inGuide = await read("../../../docs/guide/channels-client.md");
     assert.equal(inGuide.replaceAll(/my_app::feed::|channels_client::/g, ""), await read("probe/src/inbox.rs"));
   });
 });

@@ -5,14 +5,14 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { WebSocket } from "ws";
 
-import { Broker } from "../kit/brokers.js";
-import { next } from "../kit/channel.js";
-import { client } from "../kit/clients.js";
-import { skipWithout } from "../kit/installed.js";
-import { Program } from "../kit/program.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { eventually, PATIENCE } from "../kit/wait.js";
-import { API_KEY, api, inFlight, serve, sign } from "../standalone/server.js";
+import { Broker } from "../../kit/brokers.js";
+import { next } from "../../kit/channel.js";
+import { client } from "../../kit/clients.js";
+import { skipWithout } from "../../kit/installed.js";
+import { Program } from "../../kit/program.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { eventually, PATIENCE } from "../../kit/wait.js";
+import { API_KEY, api, inFlight, serve, sign } from "../../server/standalone/server.js";
 
 const { Socket } = await client("wingbeat");
 const HERE = fileURLToPath(new URL(".", import.meta.url));

@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { ALL_BROKERS, allOrOnly, Broker, BROKERS } from "../kit/brokers.js";
-import { chromiumForFile } from "../kit/chromium.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { checkField, checkUserText } from "../kit/text.js";
-import { eventually } from "../kit/wait.js";
+import { ALL_BROKERS, allOrOnly, Broker, BROKERS } from "../../kit/brokers.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { checkField, checkUserText } from "../../kit/text.js";
+import { eventually } from "../../kit/wait.js";
 import { Character, NARROW, violations } from "./character.js";
 import { ASSISTANT, breakWrites, newFile, sql } from "./examples.js";
 import { checkBrokerUrls, Server } from "./server.js";

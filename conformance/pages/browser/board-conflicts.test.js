@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { eventually } from "../kit/wait.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { eventually } from "../../kit/wait.js";
 import { add, card, confirmed, field, post, shown, texts } from "./board.js";
 import { Character, NARROW, violations } from "./character.js";
 import { BOARD, breakWrites, newFile, sql } from "./examples.js";

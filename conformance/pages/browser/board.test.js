@@ -5,9 +5,9 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, readdirSync, rmSync } from "node:fs";
 import { test } from "node:test";
 
-import { Broker, brokersFor } from "../kit/brokers.js";
-import { chromiumForFile } from "../kit/chromium.js";
-import { checkField, checkUserText } from "../kit/text.js";
+import { Broker, brokersFor } from "../../kit/brokers.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { checkField, checkUserText } from "../../kit/text.js";
 import { add, card, confirmed, post, shown } from "./board.js";
 import { Character, NARROW, violations } from "./character.js";
 import { BOARD, newFile, sql } from "./examples.js";

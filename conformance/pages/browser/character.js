@@ -5,7 +5,7 @@
 import { fileURLToPath } from "node:url";
 import axe from "axe-core";
 
-import { limit } from "../kit/wait.js";
+import { limit } from "../../kit/wait.js";
 
 const SCREENSHOTS = fileURLToPath(new URL("screenshots", import.meta.url));
 export const WIDE = { width: 1280, height: 800 };

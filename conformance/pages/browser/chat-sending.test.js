@@ -2,8 +2,8 @@
 
 import { test } from "node:test";
 
-import { launchChromium } from "../kit/chromium.js";
-import { checkSending, sendingLimit } from "../kit/sending.js";
+import { launchChromium } from "../../kit/chromium.js";
+import { checkSending, sendingLimit } from "../../kit/sending.js";
 import { Character } from "./character.js";
 import { Server } from "./server.js";
 

@@ -5,8 +5,8 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { FaultyProxy } from "../kit/proxy.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { FaultyProxy } from "../../kit/proxy.js";
 import { Character } from "./character.js";
 import { Server } from "./server.js";
 

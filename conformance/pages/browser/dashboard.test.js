@@ -6,19 +6,19 @@ import { EventEmitter, once } from "node:events";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 
-import { Broker } from "../kit/brokers.js";
-import { chromiumForFile } from "../kit/chromium.js";
-import { skipWithout } from "../kit/installed.js";
-import { Session, skipWithoutPostgres } from "../kit/postgres.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { checkUserText } from "../kit/text.js";
-import { eventually } from "../kit/wait.js";
+import { Broker } from "../../kit/brokers.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { skipWithout } from "../../kit/installed.js";
+import { Session, skipWithoutPostgres } from "../../kit/postgres.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { checkUserText } from "../../kit/text.js";
+import { eventually } from "../../kit/wait.js";
 import { Character, NARROW, violations } from "./character.js";
 import { checkLoadFailure } from "./examples.js";
 import { Server } from "./server.js";
 
 const DASHBOARD =
-  process.env.DASHBOARD_EXAMPLE ?? fileURLToPath(new URL("../../target/debug/dashboard", import.meta.url));
+  process.env.DASHBOARD_EXAMPLE ?? fileURLToPath(new URL("../../../target/debug/dashboard", import.meta.url));
 const DIRECT = { skip: skipWithoutPostgres, timeout: 120_000 };
 const POOLED = { ...DIRECT, skip: DIRECT.skip || skipWithout("pgbouncer") };
 

@@ -10,22 +10,22 @@ import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { WebSocket } from "ws";
 
-import { EditorState } from "../../examples/editor/node_modules/@codemirror/state/dist/index.js";
-import * as encoding from "../../examples/editor/node_modules/lib0/encoding.js";
-import { Socket } from "../../examples/editor/node_modules/phoenix/priv/static/phoenix.mjs";
-import { PhoenixChannelProvider } from "../../examples/editor/node_modules/y-phoenix-channel/dist/y-phoenix-channel.js";
-import * as Y from "../../examples/editor/node_modules/yjs/dist/yjs.mjs";
-import { wholeCharacters } from "../../examples/editor/page/unicode.js";
-import { allOrOnly, Broker } from "../kit/brokers.js";
-import { chromiumForFile } from "../kit/chromium.js";
-import { skipWithoutPostgres } from "../kit/postgres.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { eventually } from "../kit/wait.js";
+import { EditorState } from "../../../examples/editor/node_modules/@codemirror/state/dist/index.js";
+import * as encoding from "../../../examples/editor/node_modules/lib0/encoding.js";
+import { Socket } from "../../../examples/editor/node_modules/phoenix/priv/static/phoenix.mjs";
+import { PhoenixChannelProvider } from "../../../examples/editor/node_modules/y-phoenix-channel/dist/y-phoenix-channel.js";
+import * as Y from "../../../examples/editor/node_modules/yjs/dist/yjs.mjs";
+import { wholeCharacters } from "../../../examples/editor/page/unicode.js";
+import { allOrOnly, Broker } from "../../kit/brokers.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { skipWithoutPostgres } from "../../kit/postgres.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { eventually } from "../../kit/wait.js";
 import { Character, NARROW, violations } from "./character.js";
 import { checkLoadFailure, openDatabase, sql } from "./examples.js";
 import { Server } from "./server.js";
 
-const EDITOR = process.env.EDITOR_EXAMPLE ?? fileURLToPath(new URL("../../target/debug/editor", import.meta.url));
+const EDITOR = process.env.EDITOR_EXAMPLE ?? fileURLToPath(new URL("../../../target/debug/editor", import.meta.url));
 const TOPIC = "text:team";
 
 const browser = await chromiumForFile();

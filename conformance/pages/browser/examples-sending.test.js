@@ -2,8 +2,8 @@
 
 import { after, test } from "node:test";
 
-import { launchChromium } from "../kit/chromium.js";
-import { checkSending, sendingLimit } from "../kit/sending.js";
+import { launchChromium } from "../../kit/chromium.js";
+import { checkSending, sendingLimit } from "../../kit/sending.js";
 import { ASSISTANT, BOARD, newFile } from "./examples.js";
 import { Server } from "./server.js";
 

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { fileURLToPath } from "node:url";
 
-const built = (/** @type {string} */ name) => fileURLToPath(new URL(`../../target/debug/${name}`, import.meta.url));
+const built = (/** @type {string} */ name) => fileURLToPath(new URL(`../../../target/debug/${name}`, import.meta.url));
 
 export const ASSISTANT = process.env.ASSISTANT_EXAMPLE ?? built("assistant");
 export const BOARD = process.env.BOARD_EXAMPLE ?? built("examples/board");

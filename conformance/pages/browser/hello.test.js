@@ -4,14 +4,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { Program } from "../kit/program.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { checkField, checkUserText } from "../kit/text.js";
-import { limit } from "../kit/wait.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { Program } from "../../kit/program.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { checkField, checkUserText } from "../../kit/text.js";
+import { limit } from "../../kit/wait.js";
 import { Character, NARROW } from "./character.js";
 
-const inProject = (/** @type {string} */ path) => fileURLToPath(new URL(`../../${path}`, import.meta.url));
+const inProject = (/** @type {string} */ path) => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
 const HELLO = process.env.HELLO_EXAMPLE ?? inProject("target/debug/examples/hello");
 
 const browser = await chromiumForFile();

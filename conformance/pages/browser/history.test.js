@@ -5,9 +5,9 @@ import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { Program, variable } from "../kit/program.js";
-import { FaultyProxy } from "../kit/proxy.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { Program, variable } from "../../kit/program.js";
+import { FaultyProxy } from "../../kit/proxy.js";
 import { Character } from "./character.js";
 import { Server } from "./server.js";
 
@@ -67,7 +67,7 @@ test("who was offline reads all that others wrote, once and in order", async (t)
   assert.match(figures, /^wingbeat_channels_recoveries_total\{result="recovered"\} 1$/m);
   assert.match(figures, /^wingbeat_channels_recovered_messages_total 25$/m);
   assert.match(figures, /^wingbeat_channels_history_bytes [1-9]/m);
-  const guide = await readFile(new URL("../../docs/guide/metrics.md", import.meta.url), "utf8");
+  const guide = await readFile(new URL("../../../docs/guide/metrics.md", import.meta.url), "utf8");
   for (const [, name] of figures.matchAll(/^# TYPE wingbeat_(?:channels_)?(\S+)/gm)) {
     assert.ok(guide.includes(`\`${name}\``), `the guide does not name ${name}`);
   }

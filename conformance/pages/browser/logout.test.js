@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { FaultyProxy } from "../kit/proxy.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { FaultyProxy } from "../../kit/proxy.js";
 import { Character } from "./character.js";
 import { Server } from "./server.js";
 

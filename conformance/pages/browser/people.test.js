@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
+import { chromiumForFile } from "../../kit/chromium.js";
 import { Character, NARROW } from "./character.js";
 import { Server } from "./server.js";
 

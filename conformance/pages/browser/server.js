@@ -4,10 +4,10 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 
-import { holdAddress } from "../kit/port.js";
-import { Program } from "../kit/program.js";
+import { holdAddress } from "../../kit/port.js";
+import { Program } from "../../kit/program.js";
 
-export const CHAT = process.env.WINGBEAT_CHAT ?? fileURLToPath(new URL("../../target/debug/wingbeat-chat", import.meta.url));
+export const CHAT = process.env.WINGBEAT_CHAT ?? fileURLToPath(new URL("../../../target/debug/wingbeat-chat", import.meta.url));
 export const SECRET = "a secret of the tests, long enough to be taken, and known to nobody else in this world";
 /** A restart with this secret ends all sessions, as one does without `WINGBEAT_SECRET`. */
 export const NEW_SECRET = "another secret, with which no token was ever signed";

@@ -5,10 +5,10 @@ import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { promisify } from "node:util";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { Network } from "../kit/network.js";
-import { variable } from "../kit/program.js";
-import { eventually } from "../kit/wait.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { Network } from "../../kit/network.js";
+import { variable } from "../../kit/program.js";
+import { eventually } from "../../kit/wait.js";
 import { Character, NARROW, violations, WIDE } from "./character.js";
 import { NEW_SECRET, SECRET, Server } from "./server.js";
 

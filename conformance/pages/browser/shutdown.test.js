@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { RawClient } from "../kit/raw.js";
+import { RawClient } from "../../kit/raw.js";
 import { Server } from "./server.js";
 
 test("a server told to stop ends within five seconds, although a client does not answer its Close", async (t) => {

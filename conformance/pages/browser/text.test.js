@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { checkField, checkUserText } from "../kit/text.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { checkField, checkUserText } from "../../kit/text.js";
 import { Character, NARROW } from "./character.js";
 import { Server } from "./server.js";
 
@@ -14,7 +14,7 @@ test("the checks of users' text find each fault", async () => {
   const page = await browser.newPage({ viewport: NARROW });
   const name = page.locator("bdi");
   const write = (/** @type {string} */ text) => name.evaluate((element, text) => element.replaceChildren(text), text);
-  const check = async (/** @type {string} */ fault, /** @type {import("../kit/text.js").Rule[]} */ except = []) => {
+  const check = async (/** @type {string} */ fault, /** @type {import("../../kit/text.js").Rule[]} */ except = []) => {
     const style = `display: inline-block; overflow: clip; overflow-wrap: anywhere; ${fault}`;
     await page.setContent(`<!doctype html><input><p style="margin-top: 99px"><bdi style="${style}"></bdi> has left</p>`);
     await checkUserText(page, write, { maxLength: 100, except });

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { Program } from "../kit/program.js";
-import { eventually } from "../kit/wait.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { Program } from "../../kit/program.js";
+import { eventually } from "../../kit/wait.js";
 import { Character, NARROW, violations, WIDE } from "./character.js";
 import { CHAT, Server } from "./server.js";
 

@@ -5,10 +5,10 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { pathOf } from "../kit/installed.js";
-import { holdPort } from "../kit/port.js";
-import { Program } from "../kit/program.js";
-import { eventually, PATIENCE } from "../kit/wait.js";
+import { pathOf } from "../../kit/installed.js";
+import { holdPort } from "../../kit/port.js";
+import { Program } from "../../kit/program.js";
+import { eventually, PATIENCE } from "../../kit/wait.js";
 
 /** The features of Firefox that call other hosts, or that would do so past its proxy. */
 const SWITCHED_OFF = [

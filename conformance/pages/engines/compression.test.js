@@ -2,7 +2,7 @@
 
 import { test } from "node:test";
 
-import { checkCompressedEchoes } from "../peers/standard-client.js";
+import { checkCompressedEchoes } from "../../protocols/peers/standard-client.js";
 import { Browser, ENGINES } from "./browser.js";
 
 for (const [name, engine] of Object.entries(ENGINES)) {

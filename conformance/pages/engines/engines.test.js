@@ -5,11 +5,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { Server } from "../browser/server.js";
-import { variable } from "../kit/program.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { eventually, limit } from "../kit/wait.js";
-import { api, serve, sign } from "../standalone/server.js";
-import { User } from "../standalone/user.js";
+import { variable } from "../../kit/program.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { eventually, limit } from "../../kit/wait.js";
+import { api, serve, sign } from "../../server/standalone/server.js";
+import { User } from "../../server/standalone/user.js";
 import { Browser, ENGINES } from "./browser.js";
 import { startSite } from "./site.js";
 

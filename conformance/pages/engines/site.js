@@ -3,7 +3,7 @@
 import { once } from "node:events";
 import { createServer } from "node:http";
 
-import { now, sign } from "../standalone/server.js";
+import { now, sign } from "../../server/standalone/server.js";
 
 /** The page writes what happens into `output`. @param {string} address of the server @param {string} transport */
 const page = (address, transport) => `<!doctype html>

@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { launchChromium } from "../kit/chromium.js";
-import { holdAddress } from "../kit/port.js";
-import { Tab } from "../kit/tab.js";
-import { api, serve, sign } from "../standalone/server.js";
+import { launchChromium } from "../../kit/chromium.js";
+import { holdAddress } from "../../kit/port.js";
+import { Tab } from "../../kit/tab.js";
+import { api, serve, sign } from "../../server/standalone/server.js";
 
 const MINUTE_MS = 60_000;
 

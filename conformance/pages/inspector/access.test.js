@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
+import { chromiumForFile } from "../../kit/chromium.js";
 import { NARROW, Onlooker, WIDE } from "./onlooker.js";
 
 const browser = await chromiumForFile();

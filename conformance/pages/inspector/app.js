@@ -3,10 +3,10 @@
 
 import { fileURLToPath } from "node:url";
 
-import { Program } from "../kit/program.js";
+import { Program } from "../../kit/program.js";
 
 const BINARY =
-  process.env.WINGBEAT_INSPECTED_APP ?? fileURLToPath(new URL("../../target/debug/inspected-app", import.meta.url));
+  process.env.WINGBEAT_INSPECTED_APP ?? fileURLToPath(new URL("../../../target/debug/inspected-app", import.meta.url));
 
 /**
  * The addresses of the app, of the proxy in front of it, and of the inspector of the proxy. The program prints them as

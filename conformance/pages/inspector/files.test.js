@@ -7,12 +7,12 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { RawClient } from "../kit/raw.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { RawClient } from "../../kit/raw.js";
 import { App } from "./app.js";
 import { Onlooker, WIDE } from "./onlooker.js";
 
-const CHROMIUM_HAR = fileURLToPath(new URL("../../crates/inspector/tests/fixtures/chromium.har", import.meta.url));
+const CHROMIUM_HAR = fileURLToPath(new URL("../../../crates/inspector/tests/fixtures/chromium.har", import.meta.url));
 
 const browser = await chromiumForFile();
 

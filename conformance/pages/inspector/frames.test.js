@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { checkUserText } from "../kit/text.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { checkUserText } from "../../kit/text.js";
 import { NARROW, Onlooker } from "./onlooker.js";
 import { RecordingBuilder } from "./script.js";
 

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { RawClient } from "../kit/raw.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { RawClient } from "../../kit/raw.js";
 import { App } from "./app.js";
 import { NARROW, Onlooker } from "./onlooker.js";
 

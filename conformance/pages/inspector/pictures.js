@@ -4,12 +4,12 @@
 import { mkdirSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
-import { launchChromium } from "../kit/chromium.js";
-import { RawClient } from "../kit/raw.js";
+import { launchChromium } from "../../kit/chromium.js";
+import { RawClient } from "../../kit/raw.js";
 import { App } from "./app.js";
 import { Onlooker } from "./onlooker.js";
 
-const FOLDER = fileURLToPath(new URL("../../docs/guide/images/inspector", import.meta.url));
+const FOLDER = fileURLToPath(new URL("../../../docs/guide/images/inspector", import.meta.url));
 
 const app = await App.start();
 const browser = await launchChromium();

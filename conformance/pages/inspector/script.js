@@ -1,9 +1,9 @@
 // The recording of the simulated server: some connections, with the kinds of frames that users look for. The tests
 // expect this number of lines and these numbers of frames, so they must change with it.
 
-/** @typedef {import("../../crates/inspector/src/ui/protocol.d.ts").Connection} Connection */
-/** @typedef {import("../../crates/inspector/src/ui/protocol.d.ts").Row} Row */
-/** @typedef {import("../../crates/inspector/src/ui/protocol.d.ts").Side} Side */
+/** @typedef {import("../../../crates/inspector/src/ui/protocol.d.ts").Connection} Connection */
+/** @typedef {import("../../../crates/inspector/src/ui/protocol.d.ts").Row} Row */
+/** @typedef {import("../../../crates/inspector/src/ui/protocol.d.ts").Side} Side */
 
 export const BEGAN = 1_797_532_500;
 

@@ -6,9 +6,9 @@ import { readFile } from "node:fs/promises";
 import { fileURLToPath } from "node:url";
 import { connections, recording } from "./script.js";
 
-/** @typedef {import("../../crates/inspector/src/ui/protocol.d.ts").Row} Row */
-/** @typedef {import("../../crates/inspector/src/ui/protocol.d.ts").Field} Field */
-/** @typedef {import("../../crates/inspector/src/ui/protocol.d.ts").Opened} Opened */
+/** @typedef {import("../../../crates/inspector/src/ui/protocol.d.ts").Row} Row */
+/** @typedef {import("../../../crates/inspector/src/ui/protocol.d.ts").Field} Field */
+/** @typedef {import("../../../crates/inspector/src/ui/protocol.d.ts").Opened} Opened */
 
 export const ORIGIN = "http://inspector.test";
 /** The content security policy of the real server, in `crates/inspector/src/page/assets.rs`. */
@@ -21,7 +21,7 @@ const TYPES = /** @type {Record<string, string>} */ ({
   svg: "image/svg+xml",
   html: "text/html",
 });
-const folder = (/** @type {string} */ path) => fileURLToPath(new URL(`../../crates/${path}`, import.meta.url));
+const folder = (/** @type {string} */ path) => fileURLToPath(new URL(`../../../crates/${path}`, import.meta.url));
 
 const KEYS = [
   {
@@ -69,7 +69,7 @@ export class SimulatedServer {
   asked = [];
   /** @type {string[]} */
   rules = ["delay 200ms server"];
-  /** @type {import("../../crates/inspector/src/ui/protocol.d.ts").Held[]} */
+  /** @type {import("../../../crates/inspector/src/ui/protocol.d.ts").Held[]} */
   held = [];
   source = "proxy";
   maxBytes = 64_000_000;

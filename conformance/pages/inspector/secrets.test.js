@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { encodeFrame, RawClient } from "../kit/raw.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { encodeFrame, RawClient } from "../../kit/raw.js";
 import { App } from "./app.js";
 import { Onlooker, WIDE } from "./onlooker.js";
 
@@ -17,7 +17,7 @@ const browser = await chromiumForFile();
 //     auth: { user: "hunter4" }, by: { user: "eve" } }
 for (const file of ["cbor_records", "message_pack_records"]) {
   test(`secrets_are_masked_on_the_page_and_in_each_export_of_${file}`, async (t) => {
-    const message = await readFile(new URL(`../../fuzz/seeds/masking/${file}`, import.meta.url));
+    const message = await readFile(new URL(`../../../fuzz/seeds/masking/${file}`, import.meta.url));
     assert.equal(message.toString("latin1").match(/hunter/g)?.length, 4);
     const app = await App.start(t);
     const client = await RawClient.open(app.proxy, "/socket/websocket?vsn=2.0.0&user=carl");

@@ -5,8 +5,8 @@ import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { RawClient } from "../kit/raw.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { RawClient } from "../../kit/raw.js";
 import { App } from "./app.js";
 import { Onlooker, WIDE } from "./onlooker.js";
 

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
+import { chromiumForFile } from "../../kit/chromium.js";
 import { Onlooker } from "./onlooker.js";
 
 const browser = await chromiumForFile();

@@ -2,7 +2,7 @@
 
 import { test } from "node:test";
 
-import { launchChromium } from "../kit/chromium.js";
+import { launchChromium } from "../../kit/chromium.js";
 import { checkCompressedEchoes } from "./standard-client.js";
 
 test("Chromium: messages of many sizes come back, compressed", async (t) => {

@@ -2,7 +2,7 @@
 // connection, or after the first message of the feed. So every connection that the server accepts can reach its reader,
 // and can be subscribed.
 
-import { FaultyProxy } from "../kit/proxy.js";
+import { FaultyProxy } from "../../kit/proxy.js";
 
 /** @typedef {import("node:net").Socket} Socket */
 
@@ -19,7 +19,7 @@ const EARLY_FAULTS = {
 
 /**
  * The faults that hit a `chunk` from the server, some time after the first message.
- * @type {Record<string, (connection: import("../kit/connection.js").Connection, chunk: Buffer) => void>}
+ * @type {Record<string, (connection: import("../../kit/connection.js").Connection, chunk: Buffer) => void>}
  */
 const LATE_FAULTS = {
   cut: (connection, chunk) => {

@@ -8,7 +8,7 @@ import { createServer } from "node:http";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { Program, variable } from "../kit/program.js";
+import { Program, variable } from "../../kit/program.js";
 import { FAULTS, startProxy } from "./feed-faults.js";
 
 const SECONDS = Number(process.env.FEED_SECONDS ?? 10);
@@ -103,11 +103,11 @@ async function readFeed(t, command) {
 }
 
 test("the reader is the one of the guide, which has 15 lines", () => {
-  const [, example] = /```rust,no_run\n(.*?)```/s.exec(readFileSync("../../docs/guide/clients.md", "utf8"));
+  const [, example] = /```rust,no_run\n(.*?)```/s.exec(readFileSync("../../../docs/guide/clients.md", "utf8"));
   const lines = example.split("\n").filter((line) => line && !line.startsWith("use my_app::"));
   assert.ok(lines.length <= 15, `${lines.length} lines`);
   const reader = lines.filter((line) => !line.startsWith("use ")).join("\n");
-  assert.ok(readFileSync("../src/bin/feed-reader.rs", "utf8").includes(reader));
+  assert.ok(readFileSync("../../src/bin/feed-reader.rs", "utf8").includes(reader));
 });
 
 describe("a reader misses no connection", { concurrency: true }, () => {

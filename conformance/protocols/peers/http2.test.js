@@ -5,8 +5,8 @@ import { once } from "node:events";
 import http2 from "node:http2";
 import { after, before, test } from "node:test";
 
-import { launchChromium } from "../kit/chromium.js";
-import { encodeFrame } from "../kit/raw.js";
+import { launchChromium } from "../../kit/chromium.js";
+import { encodeFrame } from "../../kit/raw.js";
 import { messages } from "./payloads.js";
 import { startHttp2App } from "./programs.js";
 

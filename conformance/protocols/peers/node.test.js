@@ -2,7 +2,7 @@
 
 import { test } from "node:test";
 
-import { limit } from "../kit/wait.js";
+import { limit } from "../../kit/wait.js";
 import { checkCompressedEchoes } from "./standard-client.js";
 
 test("Node's own WebSocket: messages of many sizes come back, compressed", limit, (t) =>

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 
-import { Program, startReferenceApp, variable } from "../kit/program.js";
+import { Program, startReferenceApp, variable } from "../../kit/program.js";
 
 /** Starts the reference app and returns the URL of its echo. @param {import("node:test").TestContext} t */
 export const startEcho = async (t) => `ws://${(await startReferenceApp({ t })).address}/echo`;

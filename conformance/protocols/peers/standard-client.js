@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 
-import { startReferenceApp } from "../kit/program.js";
+import { startReferenceApp } from "../../kit/program.js";
 import { messages } from "./payloads.js";
 
 /** The paths of the reference app that echo, with and without context takeover. */

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { test } from "node:test";
 import { WebSocket, WebSocketServer } from "ws";
 
-import { PATIENCE } from "../kit/wait.js";
+import { PATIENCE } from "../../kit/wait.js";
 import { messages } from "./payloads.js";
 import { runClient, startEcho } from "./programs.js";
 

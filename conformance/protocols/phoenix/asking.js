@@ -5,17 +5,17 @@ import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 
-import { answer, join, next } from "../kit/channel.js";
-import { limit } from "../kit/wait.js";
+import { answer, join, next } from "../../kit/channel.js";
+import { limit } from "../../kit/wait.js";
 
-const guide = await readFile(new URL("../../docs/guide/sending.md", import.meta.url), "utf8");
+const guide = await readFile(new URL("../../../docs/guide/sending.md", import.meta.url), "utf8");
 const block = guide.split("```").find((block) => block.includes("export function answerQuestions")) ?? "";
 /** The code that users of npm `phoenix` copy from the guide. */
 const { answerQuestions } = await import(`data:text/javascript,${encodeURIComponent(block.replace(/^js/, ""))}`);
 
 /**
  * Answers with the method of our client, or else as the guide says.
- * @param {import("../kit/clients.js").Library} channel
+ * @param {import("../../kit/clients.js").Library} channel
  * @param {(payload: any) => unknown} question
  */
 function answerWith(channel, question) {
@@ -23,7 +23,7 @@ function answerWith(channel, question) {
   else answerQuestions(channel, { question });
 }
 
-/** @param {{ connect: () => import("../kit/clients.js").Library }} run */
+/** @param {{ connect: () => import("../../kit/clients.js").Library }} run */
 export function asking(run) {
   test("answers questions that handle_in awaits, while pushes wait in the mailbox", limit, async () => {
     const channel = await join(run.connect(), "room:asked");

@@ -5,10 +5,10 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { referenceAppForFile } from "../kit/program.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { limit } from "../kit/wait.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { referenceAppForFile } from "../../kit/program.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { limit } from "../../kit/wait.js";
 
 /** The server itself serves our client. The others come from the folders of npm. */
 const CLIENTS = [
@@ -27,7 +27,7 @@ async function pageOf(address, { file }) {
   page.faults = [];
   page.on("pageerror", (error) => page.faults.push(String(error)));
   if (file) {
-    const path = fileURLToPath(new URL(`../node_modules/${file}/priv/static/phoenix.mjs`, import.meta.url));
+    const path = fileURLToPath(new URL(`../../node_modules/${file}/priv/static/phoenix.mjs`, import.meta.url));
     await page.route("**/wingbeat.js", (route) => route.fulfill({ path, contentType: "text/javascript" }));
   }
   await page.goto(`http://${address}/health`);

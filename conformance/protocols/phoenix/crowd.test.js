@@ -5,8 +5,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { WebSocket } from "ws";
 
-import { client } from "../kit/clients.js";
-import { referenceAppForFile } from "../kit/program.js";
+import { client } from "../../kit/clients.js";
+import { referenceAppForFile } from "../../kit/program.js";
 
 const MANY = 1000;
 const LEAVING = 300;

@@ -9,7 +9,7 @@ import { test } from "node:test";
 import * as phoenix from "phoenix";
 import { reactive } from "vue";
 
-import * as wingbeat from "../../js/wingbeat.js";
+import * as wingbeat from "../../../js/wingbeat.js";
 import { ROWS } from "./differential/exceptions.js";
 import { Run } from "./differential/run.js";
 

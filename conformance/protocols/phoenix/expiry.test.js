@@ -5,10 +5,10 @@ import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { WebSocket } from "ws";
 
-import { answer, join } from "../kit/channel.js";
-import { client, NAMES } from "../kit/clients.js";
-import { startReferenceApp } from "../kit/program.js";
-import { limit } from "../kit/wait.js";
+import { answer, join } from "../../kit/channel.js";
+import { client, NAMES } from "../../kit/clients.js";
+import { startReferenceApp } from "../../kit/program.js";
+import { limit } from "../../kit/wait.js";
 
 /** A token of `/expiring_socket` is the time of its expiry, optionally with a dash and a number for its rights. */
 const LIFETIME_MS = 3000;

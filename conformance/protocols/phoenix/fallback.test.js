@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { WebSocket } from "ws";
 
-import { answer, join, next, socketMaker } from "../kit/channel.js";
-import { client, NAMES } from "../kit/clients.js";
-import { referenceAppForFile } from "../kit/program.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { limit, PATIENCE } from "../kit/wait.js";
+import { answer, join, next, socketMaker } from "../../kit/channel.js";
+import { client, NAMES } from "../../kit/clients.js";
+import { referenceAppForFile } from "../../kit/program.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { limit, PATIENCE } from "../../kit/wait.js";
 
 const server = await referenceAppForFile();
 

@@ -6,11 +6,11 @@ import { on } from "node:events";
 import { describe, test } from "node:test";
 import { WebSocket } from "ws";
 
-import { answer, socketMaker } from "../kit/channel.js";
-import { client, keepPlace } from "../kit/clients.js";
-import { referenceAppForFile, startReferenceApp } from "../kit/program.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { limit } from "../kit/wait.js";
+import { answer, socketMaker } from "../../kit/channel.js";
+import { client, keepPlace } from "../../kit/clients.js";
+import { referenceAppForFile, startReferenceApp } from "../../kit/program.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { limit } from "../../kit/wait.js";
 
 /** The number of messages while connections are cut. */
 const COUNT = 500;

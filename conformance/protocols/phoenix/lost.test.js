@@ -4,11 +4,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { join, socketMaker } from "../kit/channel.js";
-import { client } from "../kit/clients.js";
-import { referenceAppForFile } from "../kit/program.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { limit } from "../kit/wait.js";
+import { join, socketMaker } from "../../kit/channel.js";
+import { client } from "../../kit/clients.js";
+import { referenceAppForFile } from "../../kit/program.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { limit } from "../../kit/wait.js";
 
 const { Socket, LongPoll } = await client("wingbeat");
 const socketTo = socketMaker(Socket, LongPoll);

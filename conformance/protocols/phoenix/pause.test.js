@@ -5,10 +5,10 @@ import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { WebSocket } from "ws";
 
-import { LongPoll, Socket } from "../../js/wingbeat.js";
-import { answer, join, socketMaker } from "../kit/channel.js";
-import { referenceAppForFile } from "../kit/program.js";
-import { limit } from "../kit/wait.js";
+import { LongPoll, Socket } from "../../../js/wingbeat.js";
+import { answer, join, socketMaker } from "../../kit/channel.js";
+import { referenceAppForFile } from "../../kit/program.js";
+import { limit } from "../../kit/wait.js";
 
 const TIMEOUT_MS = 500;
 const socketTo = socketMaker(Socket, WebSocket);

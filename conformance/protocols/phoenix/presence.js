@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isDeepStrictEqual } from "node:util";
 
-import { answer } from "../kit/channel.js";
-import { limit } from "../kit/wait.js";
+import { answer } from "../../kit/channel.js";
+import { limit } from "../../kit/wait.js";
 
 /** Joins as a user, with a presence that receives all messages from the start. */
 async function arrive(run, topic, user, options) {

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
-import { client } from "../kit/clients.js";
+import { client } from "../../kit/clients.js";
 
 const RUNS = 100;
 const STEPS = 40;

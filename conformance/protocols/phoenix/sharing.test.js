@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { WebSocket } from "ws";
 
-import { LongPoll, Presence, Socket } from "../../js/wingbeat.js";
-import { referenceAppForFile } from "../kit/program.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { randomNumbers } from "../kit/random.js";
-import { eventually, limit, PATIENCE } from "../kit/wait.js";
+import { LongPoll, Presence, Socket } from "../../../js/wingbeat.js";
+import { referenceAppForFile } from "../../kit/program.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { randomNumbers } from "../../kit/random.js";
+import { eventually, limit, PATIENCE } from "../../kit/wait.js";
 
 const server = await referenceAppForFile();
 

@@ -5,9 +5,9 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { WebSocket } from "ws";
 
-import { answer, join, next, socketMaker } from "../kit/channel.js";
-import { startReferenceApp } from "../kit/program.js";
-import { limit } from "../kit/wait.js";
+import { answer, join, next, socketMaker } from "../../kit/channel.js";
+import { startReferenceApp } from "../../kit/program.js";
+import { limit } from "../../kit/wait.js";
 import { asking } from "./asking.js";
 import { presence } from "./presence.js";
 

@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { referenceAppForFile } from "../kit/program.js";
-import { limit } from "../kit/wait.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { referenceAppForFile } from "../../kit/program.js";
+import { limit } from "../../kit/wait.js";
 
-const VUE = fileURLToPath(new URL("../node_modules/vue/dist/vue.esm-browser.js", import.meta.url));
+const VUE = fileURLToPath(new URL("../../node_modules/vue/dist/vue.esm-browser.js", import.meta.url));
 
 const server = await referenceAppForFile();
 const browser = await chromiumForFile();

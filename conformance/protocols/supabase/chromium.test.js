@@ -6,8 +6,8 @@ import { createServer } from "node:http";
 import { after, describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { limit } from "../kit/wait.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { limit } from "../../kit/wait.js";
 import { anon, start, user } from "./server.js";
 
 const CLIENTS = [
@@ -30,7 +30,7 @@ function servePages() {
     }
     const name = /\.m?js$/.test(pathname) ? pathname : `${pathname}.js`;
     response.setHeader("content-type", "text/javascript");
-    response.end(await readFile(fileURLToPath(new URL(`../node_modules${name}`, import.meta.url))));
+    response.end(await readFile(fileURLToPath(new URL(`../../node_modules${name}`, import.meta.url))));
   });
   return new Promise((resolve) => pages.listen(0, "127.0.0.1", () => resolve(pages)));
 }

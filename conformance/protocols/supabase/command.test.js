@@ -6,9 +6,9 @@ import { createRequire } from "node:module";
 import { test } from "node:test";
 import { WebSocket } from "ws";
 
-import { Postgres, skipWithoutPostgres } from "../kit/postgres.js";
-import { Program, variable } from "../kit/program.js";
-import { eventually, limit } from "../kit/wait.js";
+import { Postgres, skipWithoutPostgres } from "../../kit/postgres.js";
+import { Program, variable } from "../../kit/program.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { next, subscribe } from "./suite.js";
 
 const { RealtimeClient } = createRequire(import.meta.url)("@supabase/realtime-js");
@@ -54,7 +54,7 @@ test("the guide's realtime.send reaches a private and a public channel", { ...li
   const heard = channels.map((channel) => next(channel, "broadcast", { event: "news" }));
   for (const channel of channels) assert.equal((await subscribe(channel)).status, "SUBSCRIBED");
   await eventually("the node has created its schema", () => database.sql("SELECT wingbeat.version()"));
-  const [, recipe] = /```sql\n([^`]*)```/.exec(readFileSync(new URL("../../docs/guide/supabase.md", import.meta.url), "utf8"));
+  const [, recipe] = /```sql\n([^`]*)```/.exec(readFileSync(new URL("../../../docs/guide/supabase.md", import.meta.url), "utf8"));
   await database.sql(`${recipe} SELECT realtime.send('{"unread": 2}', 'news', 'all', false)`);
   assert.deepEqual((await Promise.all(heard)).map(({ payload }) => payload), [{ unread: 1 }, { unread: 2 }]);
 });

@@ -5,9 +5,9 @@ import { createRequire } from "node:module";
 import { test } from "node:test";
 import { WebSocket } from "ws";
 
-import { keepPlace } from "../kit/clients.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { limit } from "../kit/wait.js";
+import { keepPlace } from "../../kit/clients.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { limit } from "../../kit/wait.js";
 import { anon, start } from "./server.js";
 import { subscribe } from "./suite.js";
 

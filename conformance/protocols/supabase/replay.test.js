@@ -6,8 +6,8 @@ import { createRequire } from "node:module";
 import { after, test } from "node:test";
 import { WebSocket } from "ws";
 
-import { Program, variable } from "../kit/program.js";
-import { limit } from "../kit/wait.js";
+import { Program, variable } from "../../kit/program.js";
+import { limit } from "../../kit/wait.js";
 import { token } from "./server.js";
 import { subscribe } from "./suite.js";
 

@@ -2,8 +2,8 @@
 
 import { createHmac } from "node:crypto";
 
-import { holdAddress } from "../kit/port.js";
-import { Program, variable } from "../kit/program.js";
+import { holdAddress } from "../../kit/port.js";
+import { Program, variable } from "../../kit/program.js";
 
 const SECRET = "a secret of the conformance tests, long enough";
 

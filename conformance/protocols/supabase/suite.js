@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, test } from "node:test";
 
-import { limit, PATIENCE } from "../kit/wait.js";
+import { limit, PATIENCE } from "../../kit/wait.js";
 import { anon, API_KEY, start, token, user } from "./server.js";
 
 /** Subscribes, and returns the first status that the callback gets. */

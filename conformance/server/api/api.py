@@ -18,7 +18,7 @@ import urllib.request
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-DOCS = HERE.parents[1] / "docs"
+DOCS = HERE.parents[2] / "docs"
 KEY = "the-key-of-the-conformance-tests"
 AUTHORIZATION = f"Authorization: Bearer {KEY}"
 MESSAGE = {"topic": "chat:lobby", "event": "news", "payload": {}}

@@ -6,9 +6,9 @@ import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { promisify } from "node:util";
 
-import { Broker } from "../kit/brokers.js";
-import { launchChromium } from "../kit/chromium.js";
-import { Program, variable } from "../kit/program.js";
+import { Broker } from "../../kit/brokers.js";
+import { launchChromium } from "../../kit/chromium.js";
+import { Program, variable } from "../../kit/program.js";
 
 const PROGRAM = variable("WINGBEAT_DEFAULTS");
 /** What the guide promises to a client that reads, in one message or in thousands. */
@@ -92,7 +92,7 @@ async function runInBrowser(browser, servers, { isHttp2, polls }, plan) {
   try {
     const page = await context.newPage();
     await page.goto(isHttp2 ? `https://${servers.encrypted}` : `http://${servers.clear}`);
-    // Chromium opens a WebSocket on the page's connection of HTTP/2, as `conformance/peers/http2.test.js` shows.
+    // Chromium opens a WebSocket on the page's connection of HTTP/2, as `conformance/protocols/peers/http2.test.js` shows.
     const protocol = await page.evaluate(() => performance.getEntriesByType("navigation")[0].nextHopProtocol);
     assert.equal(protocol, isHttp2 ? "h2" : "http/1.1");
     return await page.evaluate(exchange, { plan, polls });

@@ -10,15 +10,15 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { parse, parseAllDocuments } from "yaml";
 
-import { Broker } from "../kit/brokers.js";
-import { pathOf } from "../kit/installed.js";
-import { holdAddress } from "../kit/port.js";
-import { Program, variable } from "../kit/program.js";
-import { eventually, limit } from "../kit/wait.js";
+import { Broker } from "../../kit/brokers.js";
+import { pathOf } from "../../kit/installed.js";
+import { holdAddress } from "../../kit/port.js";
+import { Program, variable } from "../../kit/program.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { API_KEY, api, SECRET, serve, sign, startBackend } from "../standalone/server.js";
 import { User } from "../standalone/user.js";
 
-const FOLDER = fileURLToPath(new URL("../../deploy", import.meta.url));
+const FOLDER = fileURLToPath(new URL("../../../deploy", import.meta.url));
 const read = (name) => readFile(join(FOLDER, name), "utf8");
 const promtool = (...args) => promisify(execFile)(pathOf("promtool"), args, { cwd: FOLDER });
 

@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { runClient } from "../peers/programs.js";
+import { runClient } from "../../protocols/peers/programs.js";
 import { startAll, startMicrosocks, startTinyproxy } from "./programs.js";
 
 const WHO = { name: "ann", password: "secret" };

@@ -6,9 +6,9 @@ import { chmod, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { pathOf } from "../kit/installed.js";
-import { holdAddress } from "../kit/port.js";
-import { Program, variable } from "../kit/program.js";
+import { pathOf } from "../../kit/installed.js";
+import { holdAddress } from "../../kit/port.js";
+import { Program, variable } from "../../kit/program.js";
 
 const folderOfThis = import.meta.dirname;
 

@@ -7,7 +7,7 @@ import { request } from "node:http";
 import { test } from "node:test";
 import { WebSocket } from "ws";
 
-import { PATIENCE } from "../kit/wait.js";
+import { PATIENCE } from "../../kit/wait.js";
 import { startAll } from "./programs.js";
 
 /** The address of the clients. The proxies themselves use 127.0.0.1. */

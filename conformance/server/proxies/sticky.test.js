@@ -5,8 +5,8 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { test } from "node:test";
 
-import { chromiumForFile } from "../kit/chromium.js";
-import { eventually, limit } from "../kit/wait.js";
+import { chromiumForFile } from "../../kit/chromium.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { api, serve, sign } from "../standalone/server.js";
 import { startStickyHaproxy } from "./programs.js";
 

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { follow } from "../../js/wingbeat.js";
-import { eventually, limit } from "../kit/wait.js";
+import { follow } from "../../../js/wingbeat.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { api, now, serve, sign } from "../standalone/server.js";
 import { inChromium } from "./readers.js";
 

@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import polyfill from "event-source-polyfill";
 
-import { holdAddress } from "../kit/port.js";
-import { Program } from "../kit/program.js";
-import { nodeRecipe } from "../kit/recipes.js";
-import { eventually, limit } from "../kit/wait.js";
+import { holdAddress } from "../../kit/port.js";
+import { Program } from "../../kit/program.js";
+import { nodeRecipe } from "../../kit/recipes.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { serve, sign } from "../standalone/server.js";
 
 async function startServer(t) {

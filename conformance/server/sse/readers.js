@@ -4,9 +4,9 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { launchChromium } from "../kit/chromium.js";
-import { pathOf } from "../kit/installed.js";
-import { Program } from "../kit/program.js";
+import { launchChromium } from "../../kit/chromium.js";
+import { pathOf } from "../../kit/installed.js";
+import { Program } from "../../kit/program.js";
 
 /** @typedef {import("node:test").TestContext} TestContext */
 /** @typedef {{ topic: string, event: string, payload: any }} Envelope */

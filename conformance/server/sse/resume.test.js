@@ -5,11 +5,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Broker, BROKERS } from "../kit/brokers.js";
-import { holdAddress } from "../kit/port.js";
-import { randomNumbers } from "../kit/random.js";
-import { PATIENCE } from "../kit/wait.js";
-import { untilEach } from "../promises/until.js";
+import { Broker, BROKERS } from "../../kit/brokers.js";
+import { holdAddress } from "../../kit/port.js";
+import { randomNumbers } from "../../kit/random.js";
+import { PATIENCE } from "../../kit/wait.js";
+import { untilEach } from "../../cluster/promises/until.js";
 import { api, serve, sign } from "../standalone/server.js";
 import { inChromium, inPython, withCurl } from "./readers.js";
 import { Route } from "./route.js";

@@ -1,9 +1,9 @@
 // The way of one client to the nodes: a faulty proxy, nginx, and a faulty proxy in front of each node.
 
-import { FaultyProxy } from "../kit/proxy.js";
+import { FaultyProxy } from "../../kit/proxy.js";
 import { startBalancingNginx } from "../proxies/programs.js";
 
-/** @typedef {import("../kit/connection.js").Connection} Connection */
+/** @typedef {import("../../kit/connection.js").Connection} Connection */
 
 /** @typedef {"client" | "node"} Side the side of nginx */
 

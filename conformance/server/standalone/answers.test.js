@@ -7,17 +7,17 @@ import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { WebSocket } from "ws";
 
-import { resumableFetch } from "../../js/stream.js";
-import { Socket } from "../../js/wingbeat.js";
-import { Broker, Database, brokersFor, optionOf } from "../kit/brokers.js";
-import { eventually, limit } from "../kit/wait.js";
+import { resumableFetch } from "../../../js/stream.js";
+import { Socket } from "../../../js/wingbeat.js";
+import { Broker, Database, brokersFor, optionOf } from "../../kit/brokers.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { API_KEY, api, call, serve, sign } from "./server.js";
 import { User } from "./user.js";
 
 /** @typedef {import("node:test").TestContext} TestContext */
 /** @typedef {Awaited<ReturnType<typeof serve>>} Node */
 
-const PAGE = readFileSync(new URL("../../docs/guide/answer-protocol.md", import.meta.url), "utf8");
+const PAGE = readFileSync(new URL("../../../docs/guide/answer-protocol.md", import.meta.url), "utf8");
 const CODE = [...PAGE.matchAll(/^```js\n(.*?)^```$/gms)].map(([, code]) => code).join("\n");
 const FLAGS = "--allow answer:{sub}:* --history answer:*";
 const TOPIC = "answer:7:chat";

@@ -8,12 +8,12 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
 
-import { ALL_BROKERS, Broker } from "../kit/brokers.js";
-import { pathOf, skipWithout } from "../kit/installed.js";
-import { holdPort } from "../kit/port.js";
-import { Postgres } from "../kit/postgres.js";
-import { Program } from "../kit/program.js";
-import { eventually, limit } from "../kit/wait.js";
+import { ALL_BROKERS, Broker } from "../../kit/brokers.js";
+import { pathOf, skipWithout } from "../../kit/installed.js";
+import { holdPort } from "../../kit/port.js";
+import { Postgres } from "../../kit/postgres.js";
+import { Program } from "../../kit/program.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { Certificates, read } from "./certificates.js";
 import { launch, serve } from "./server.js";
 

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after } from "node:test";
 
-import { variable } from "../kit/program.js";
+import { variable } from "../../kit/program.js";
 
 /** @typedef {Record<string, string | undefined>} Variables */
 
@@ -21,7 +21,7 @@ export function write(name, content) {
 }
 
 /** Reads a file of the repository. @param {string} path */
-export const read = (path) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
+export const read = (path) => readFileSync(new URL(`../../../${path}`, import.meta.url), "utf8");
 
 /**
  * @param {string[]} args

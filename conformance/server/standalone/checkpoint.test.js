@@ -7,8 +7,8 @@ import { DatabaseSync } from "node:sqlite";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { stateFolder } from "../kit/program.js";
-import { eventually, limit } from "../kit/wait.js";
+import { stateFolder } from "../../kit/program.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { api, call, notes, now, serve, sign } from "./server.js";
 import { User } from "./user.js";
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { eventually, limit } from "../kit/wait.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { launch, sign } from "./server.js";
 import { User } from "./user.js";
 

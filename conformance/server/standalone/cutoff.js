@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 
-import { eventually } from "../kit/wait.js";
+import { eventually } from "../../kit/wait.js";
 import { api, inFlight } from "./server.js";
 
 /** The space for revocations without a broker, or with a large one, in bytes. */
@@ -36,7 +36,7 @@ export async function flood(node, bytes) {
   });
 }
 
-/** The cutoff of a node with `--metrics`, in seconds since 1970. @param {import("../kit/program.js").Program} node */
+/** The cutoff of a node with `--metrics`, in seconds since 1970. @param {import("../../kit/program.js").Program} node */
 export async function cutoffOf(node) {
   const response = await fetch(await node.untilPrints(/^metrics at (\S+)/));
   const [, seconds] = /^wingbeat_token_cutoff_timestamp_seconds\S* (\S+)$/m.exec(await response.text()) ?? [];

@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
-import { stateFolder } from "../kit/program.js";
-import { eventually, limit } from "../kit/wait.js";
+import { Broker, brokersFor, optionOf } from "../../kit/brokers.js";
+import { stateFolder } from "../../kit/program.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { cutoffOf, flood, SMALL_SHARE, SPACE, spaceIn } from "./cutoff.js";
 import { api, now, serve, sign } from "./server.js";
 import { User } from "./user.js";

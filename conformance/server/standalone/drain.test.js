@@ -6,10 +6,10 @@ import { Agent, request } from "node:http";
 import { connect } from "node:http2";
 import { describe, test } from "node:test";
 
-import { Broker } from "../kit/brokers.js";
-import { isListening } from "../kit/port.js";
-import { RawClient } from "../kit/raw.js";
-import { eventually, limit } from "../kit/wait.js";
+import { Broker } from "../../kit/brokers.js";
+import { isListening } from "../../kit/port.js";
+import { RawClient } from "../../kit/raw.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { API_KEY, api, inFlight, notes, serve, sign, startBackend } from "./server.js";
 import { User } from "./user.js";
 

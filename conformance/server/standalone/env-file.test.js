@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { limit } from "../kit/wait.js";
+import { limit } from "../../kit/wait.js";
 import { check, read, rules, run, write } from "./check.js";
 import { SECRET } from "./server.js";
 

@@ -5,9 +5,9 @@ import { describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { WebSocket } from "ws";
 
-import { LongPoll, Socket } from "../../js/wingbeat.js";
-import { Broker } from "../kit/brokers.js";
-import { limit } from "../kit/wait.js";
+import { LongPoll, Socket } from "../../../js/wingbeat.js";
+import { Broker } from "../../kit/brokers.js";
+import { limit } from "../../kit/wait.js";
 import { serve } from "./server.js";
 import { User } from "./user.js";
 

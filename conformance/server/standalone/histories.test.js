@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Broker } from "../kit/brokers.js";
-import { eventually, limit } from "../kit/wait.js";
+import { Broker } from "../../kit/brokers.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { api, serve } from "./server.js";
 import { User } from "./user.js";
 

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { tmpdir } from "node:os";
 import { test } from "node:test";
 
-import { limit } from "../kit/wait.js";
-import { Reader } from "../projects/reader.js";
+import { limit } from "../../kit/wait.js";
+import { Reader } from "../../manual/projects/reader.js";
 import { API_KEY, serve, sign } from "./server.js";
 import { User } from "./user.js";
 

@@ -10,10 +10,10 @@ import { tmpdir } from "node:os";
 import { after, describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 
-import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
-import { Program } from "../kit/program.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { eventually, limit } from "../kit/wait.js";
+import { Broker, brokersFor, optionOf } from "../../kit/brokers.js";
+import { Program } from "../../kit/program.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { launch, serve, sign, startBackend } from "./server.js";
 import { User } from "./user.js";
 

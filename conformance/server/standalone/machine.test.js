@@ -11,7 +11,7 @@ import { describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { WebSocket } from "ws";
 
-import { eventually, limit } from "../kit/wait.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { folder, run, write } from "./check.js";
 import { launch, now, SECRET, serve, sign } from "./server.js";
 import { User } from "./user.js";

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { connect } from "node:http2";
 import { test } from "node:test";
 
-import { limit } from "../kit/wait.js";
+import { limit } from "../../kit/wait.js";
 import { api, call, launch, SECRET, serve, sign, WEBHOOK_SECRET } from "./server.js";
 import { User } from "./user.js";
 

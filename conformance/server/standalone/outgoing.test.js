@@ -14,7 +14,7 @@ import { Duplex } from "node:stream";
 import { after, test } from "node:test";
 import { TLSSocket } from "node:tls";
 
-import { eventually, limit } from "../kit/wait.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { launch, now, serve, sign, WEBHOOK_SECRET } from "./server.js";
 import { User } from "./user.js";
 

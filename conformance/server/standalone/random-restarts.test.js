@@ -7,19 +7,19 @@ import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { WebSocket } from "ws";
 
-import { Socket } from "../../js/wingbeat.js";
-import { holdAddress } from "../kit/port.js";
-import { randomNumbers } from "../kit/random.js";
-import { eventually } from "../kit/wait.js";
-import { Driver } from "../sdk/driver.js";
-import { PACKAGES } from "../sdk/packages.js";
+import { Socket } from "../../../js/wingbeat.js";
+import { holdAddress } from "../../kit/port.js";
+import { randomNumbers } from "../../kit/random.js";
+import { eventually } from "../../kit/wait.js";
+import { Driver } from "../../packages/sdk/driver.js";
+import { PACKAGES } from "../../packages/sdk/packages.js";
 import { serve, sign } from "./server.js";
 
 const SEED = Number(process.env.SEED ?? 1);
 const RESTARTS = 50;
 const PAGES = 6;
 
-/** Python's package takes part once `conformance/sdk/setup.sh` has installed it. */
+/** Python's package takes part once `conformance/packages/sdk/setup.sh` has installed it. */
 const INSTALLED = PACKAGES.filter(({ command }) => existsSync(command[0]));
 
 /**

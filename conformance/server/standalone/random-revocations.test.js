@@ -6,17 +6,17 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
-import { stateFolder } from "../kit/program.js";
-import { randomNumbers } from "../kit/random.js";
-import { eventually, limit } from "../kit/wait.js";
+import { Broker, brokersFor, optionOf } from "../../kit/brokers.js";
+import { stateFolder } from "../../kit/program.js";
+import { randomNumbers } from "../../kit/random.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { cutoffOf, flood, SMALL_SHARE, SPACE, spaceIn } from "./cutoff.js";
 import { api, call, inFlight, notes, now, serve, sign } from "./server.js";
 import { SMALL } from "./small-brokers.js";
 import { User } from "./user.js";
 
 /** @typedef {import("node:test").TestContext} TestContext */
-/** @typedef {import("../kit/program.js").Program} Program */
+/** @typedef {import("../../kit/program.js").Program} Program */
 /** @typedef {{ sub: string, iat: number, sid?: string }} Claims */
 /** @typedef {{ id: string, session?: string, topic?: string }} Request */
 /** The server took its time between `earliest` and `latest`, in seconds. @typedef {Request & { earliest: number, latest: number }} Revocation */

@@ -5,9 +5,9 @@ import { readFileSync } from "node:fs";
 import { describe, test } from "node:test";
 import { WebSocket } from "ws";
 
-import { LongPoll, Presence, Socket } from "../../js/wingbeat.js";
-import { answer, join } from "../kit/channel.js";
-import { eventually, limit, PATIENCE } from "../kit/wait.js";
+import { LongPoll, Presence, Socket } from "../../../js/wingbeat.js";
+import { answer, join } from "../../kit/channel.js";
+import { eventually, limit, PATIENCE } from "../../kit/wait.js";
 import { api, now, serve, sign } from "./server.js";
 import { User } from "./user.js";
 
@@ -72,7 +72,7 @@ describe("tokens in the browser client", { concurrency: true }, () => {
     socket.authToken = sign({ sub: "8" });
     socket.reauth();
     const { other_user } = (await reply).response;
-    const file = new URL("../../js/tests/refusals.json", import.meta.url);
+    const file = new URL("../../../js/tests/refusals.json", import.meta.url);
     assert.deepEqual(JSON.parse(readFileSync(file, "utf8")), {
       expired: await refusal(bare, token({ exp: 1 })),
       revoked: await refusal(bare, revoked),

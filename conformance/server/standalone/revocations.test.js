@@ -7,11 +7,11 @@ import { describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { WebSocket } from "ws";
 
-import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
-import { answer, join, next } from "../kit/channel.js";
-import { client } from "../kit/clients.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { eventually, limit } from "../kit/wait.js";
+import { Broker, brokersFor, optionOf } from "../../kit/brokers.js";
+import { answer, join, next } from "../../kit/channel.js";
+import { client } from "../../kit/clients.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { api, call, now, serve, sign } from "./server.js";
 import { User } from "./user.js";
 

@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { WebSocket } from "ws";
 
-import { answer, join } from "../kit/channel.js";
-import { client } from "../kit/clients.js";
-import { limit } from "../kit/wait.js";
+import { answer, join } from "../../kit/channel.js";
+import { client } from "../../kit/clients.js";
+import { limit } from "../../kit/wait.js";
 import { api, now, serve, sign } from "./server.js";
 import { User } from "./user.js";
 

@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { text } from "node:stream/consumers";
 
-import { Program, variable } from "../kit/program.js";
+import { Program, variable } from "../../kit/program.js";
 
 /** @typedef {import("node:test").TestContext} TestContext */
 

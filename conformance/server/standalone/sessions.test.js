@@ -5,12 +5,12 @@ import { join as joinPath } from "node:path";
 import { describe, test } from "node:test";
 import { WebSocket } from "ws";
 
-import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
-import { join, next } from "../kit/channel.js";
-import { client } from "../kit/clients.js";
-import { stateFolder } from "../kit/program.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { eventually, limit } from "../kit/wait.js";
+import { Broker, brokersFor, optionOf } from "../../kit/brokers.js";
+import { join, next } from "../../kit/channel.js";
+import { client } from "../../kit/clients.js";
+import { stateFolder } from "../../kit/program.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { api, call, now, serve, sign } from "./server.js";
 import { User } from "./user.js";
 

@@ -9,8 +9,8 @@ import { test } from "node:test";
 import { WebSocket } from "ws";
 import { parse } from "yaml";
 
-import { variable } from "../kit/program.js";
-import { eventually, limit } from "../kit/wait.js";
+import { variable } from "../../kit/program.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { check, folder, read, rules, run, write } from "./check.js";
 import { API_KEY, api, SECRET, serve, sign, WEBHOOK_SECRET } from "./server.js";
 import { User } from "./user.js";
@@ -39,7 +39,7 @@ test("each flag has a variable, and the help, the manual and the server know the
 
 test("the command lines and variables that the last release documents still work", limit, async () => {
   const env = { PATH: `${dirname(variable("WINGBEAT_BINARY"))}:${process.env.PATH}` };
-  const script = write("documented.sh", read("conformance/standalone/documented-commands.sh"));
+  const script = write("documented.sh", read("conformance/server/standalone/documented-commands.sh"));
   const { isOk, stderr } = await run(["-ex", script], env, "/bin/sh");
   assert.ok(isOk, stderr.slice(-1_000));
 });

@@ -9,8 +9,8 @@ import { setTimeout as pause } from "node:timers/promises";
 import * as phoenix from "phoenix";
 import { WebSocket } from "ws";
 
-import * as wingbeat from "../../js/wingbeat.js";
-import { eventually, limit } from "../kit/wait.js";
+import * as wingbeat from "../../../js/wingbeat.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { api, serve, sign } from "./server.js";
 import { User } from "./user.js";
 

@@ -5,8 +5,8 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { brokersFor, optionOf } from "../kit/brokers.js";
-import { eventually, limit } from "../kit/wait.js";
+import { brokersFor, optionOf } from "../../kit/brokers.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { api, inFlight, notes, serve, sign } from "./server.js";
 import { SMALL } from "./small-brokers.js";
 import { User } from "./user.js";

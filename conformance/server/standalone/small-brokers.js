@@ -5,8 +5,8 @@ import { once } from "node:events";
 import { writeFile } from "node:fs/promises";
 import { connect } from "node:net";
 
-import { Broker, Database } from "../kit/brokers.js";
-import { holdPort } from "../kit/port.js";
+import { Broker, Database } from "../../kit/brokers.js";
+import { holdPort } from "../../kit/port.js";
 
 /**
  * @typedef {object} SmallBroker

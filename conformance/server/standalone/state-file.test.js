@@ -7,11 +7,11 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
-import { holdPort } from "../kit/port.js";
-import { stateFolder } from "../kit/program.js";
-import { randomNumbers } from "../kit/random.js";
-import { eventually, limit } from "../kit/wait.js";
+import { Broker, brokersFor, optionOf } from "../../kit/brokers.js";
+import { holdPort } from "../../kit/port.js";
+import { stateFolder } from "../../kit/program.js";
+import { randomNumbers } from "../../kit/random.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { api, call, inFlight, launch, now, serve, sign, startBackend } from "./server.js";
 import { User } from "./user.js";
 
@@ -176,7 +176,7 @@ describe("revocations in the state file", { concurrency: 2 }, () => {
     for (const id of [7, 8]) await assertRejected(next, oldToken(id));
   });
 
-  /** @type {Record<string, (path: string, backup: Buffer, server: import("../kit/program.js").Program) => unknown>} */
+  /** @type {Record<string, (path: string, backup: Buffer, server: import("../../kit/program.js").Program) => unknown>} */
   const ACCIDENTS = {
     deleted: (path) => rmSync(path),
     "replaced by a backup": (path, backup) => {

@@ -10,12 +10,12 @@ import { tmpdir } from "node:os";
 import { test } from "node:test";
 import { WebSocket } from "ws";
 
-import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
-import { join, next } from "../kit/channel.js";
-import { client } from "../kit/clients.js";
-import { variable } from "../kit/program.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { eventually, limit } from "../kit/wait.js";
+import { Broker, brokersFor, optionOf } from "../../kit/brokers.js";
+import { join, next } from "../../kit/channel.js";
+import { client } from "../../kit/clients.js";
+import { variable } from "../../kit/program.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { api, call, launch, now, SECRET, serve, sign } from "./server.js";
 import { User } from "./user.js";
 

@@ -5,9 +5,9 @@ import { once } from "node:events";
 import { get } from "node:http";
 import { describe, test } from "node:test";
 
-import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
-import { FaultyProxy } from "../kit/proxy.js";
-import { eventually, limit } from "../kit/wait.js";
+import { Broker, brokersFor, optionOf } from "../../kit/brokers.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { api, call, now, serve, sign } from "./server.js";
 import { User } from "./user.js";
 import { TRANSPORTS } from "./visitors.js";

@@ -5,11 +5,11 @@ import { test } from "node:test";
 import { Webhook } from "standardwebhooks";
 import { WebSocket } from "ws";
 
-import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
-import { next } from "../kit/channel.js";
-import { client } from "../kit/clients.js";
-import { holdAddress } from "../kit/port.js";
-import { eventually, limit } from "../kit/wait.js";
+import { Broker, brokersFor, optionOf } from "../../kit/brokers.js";
+import { next } from "../../kit/channel.js";
+import { client } from "../../kit/clients.js";
+import { holdAddress } from "../../kit/port.js";
+import { eventually, limit } from "../../kit/wait.js";
 import { api, serve, sign, startBackend, WEBHOOK_SECRET } from "./server.js";
 import { User } from "./user.js";
 

@@ -1,5 +1,6 @@
-//! The Rust channels client with its default options, driven by the checker in `conformance/promises`. Each input
-//! line is a command, and each output line a report. `conformance/promises/drivers/script.js` defines both.
+//! The Rust channels client with its default options, driven by the checker in `conformance/cluster/promises`. Each
+//! input line is a command, and each output line a report. `conformance/cluster/promises/drivers/script.js` defines
+//! both.
 
 use std::collections::HashMap;
 use std::error::Error;

@@ -1,5 +1,6 @@
-//! Runs the reader of a feed from `docs/guide/clients.md` many times at once. `conformance/peers/feed.test.js` starts
-//! this program, reads what it prints, and checks that `read_feed` is the text of the guide.
+//! Runs the reader of a feed from `docs/guide/clients.md` many times at once.
+//! `conformance/protocols/peers/feed.test.js` starts this program, reads what it prints, and checks that `read_feed` is
+//! the text of the guide.
 
 use std::error::Error;
 use std::sync::LazyLock;

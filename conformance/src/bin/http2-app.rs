@@ -1,5 +1,6 @@
 //! A server with HTTP/2 for tests, without and with TLS. It serves a page and an echo, which first sends the version of
-//! HTTP of its request. It prints its addresses as a line of JSON, which `conformance/peers/programs.js` reads.
+//! HTTP of its request. It prints its addresses as a line of JSON, which `conformance/protocols/peers/programs.js`
+//! reads.
 
 use std::error::Error;
 use std::net::SocketAddr;

@@ -1,6 +1,6 @@
 //! Servers for tests of the inspector's page: an app with chat rooms that the inspector records directly, and a proxy
 //! in front of it with its own inspector. They print their addresses as a line of JSON, which
-//! `conformance/inspector/app.js` reads.
+//! `conformance/pages/inspector/app.js` reads.
 
 use std::error::Error;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Tests our clients with an echo server: sends messages of many sizes and compares the answers. With `--requests`,
-//! sends HTTP requests instead. The tests in `conformance/peers` and `conformance/proxies` start this program and read
-//! what it prints.
+//! sends HTTP requests instead. The tests in `conformance/protocols/peers` and `conformance/server/proxies` start this
+//! program and read what it prints.
 
 use std::error::Error;
 use std::path::PathBuf;

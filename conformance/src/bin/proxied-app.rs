@@ -1,6 +1,6 @@
 //! A server behind proxies for tests. It sends each client the address from which it came, echoes messages, and closes
 //! with 1012 when it is stopped. It prints its addresses and a certificate as a line of JSON, which
-//! `conformance/proxies/programs.js` reads.
+//! `conformance/server/proxies/programs.js` reads.
 
 use std::error::Error;
 use std::net::SocketAddr;

@@ -1,5 +1,5 @@
 //! A transcript: a recorded conversation between clients and a real Phoenix server. The fields are those of the files
-//! in `conformance/transcripts`.
+//! in `conformance/protocols/transcripts`.
 
 use std::collections::BTreeMap;
 use std::fs;

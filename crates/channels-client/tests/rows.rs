@@ -1,6 +1,6 @@
 //! Tests the client through its public API, against a server that the test plays. Each row of
-//! `conformance/rows/clients.tsv` needs a test with its id in the name, such as `cl_j9`. Some of these tests are in
-//! `src/session/tests.rs`.
+//! `conformance/protocols/rows/clients.tsv` needs a test with its id in the name, such as `cl_j9`. Some of these tests
+//! are in `src/session/tests.rs`.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};

@@ -1,6 +1,6 @@
-//! Replays recorded connections to a real Phoenix server (`conformance/transcripts`). The application does what the
-//! recorded client did, and gets what the real server sent. The messages of our client must be the same as in the
-//! recording, except for the refs, which a client chooses itself.
+//! Replays recorded connections to a real Phoenix server (`conformance/protocols/transcripts`). The application does
+//! what the recorded client did, and gets what the real server sent. The messages of our client must be the same as in
+//! the recording, except for the refs, which a client chooses itself.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fs;
@@ -286,8 +286,10 @@ fn with_binary_refs(bytes: &[u8], join_ref: &str, message_ref: &str) -> Bytes {
 
 /// Replays a recording. Returns the number of compared messages, and the presences at the end.
 async fn replay(name: &str) -> (usize, BTreeMap<String, Vec<String>>) {
-    let path =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../conformance/transcripts").join(name).with_extension("json");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../../conformance/protocols/transcripts")
+        .join(name)
+        .with_extension("json");
     let Transcript { vsn, steps } = serde_json::from_str(&fs::read_to_string(&path).unwrap()).unwrap();
     let mut replays: BTreeMap<String, Replay> = BTreeMap::new();
     for step in steps.iter().filter(|step| step.kind == "text" || step.kind == "binary") {

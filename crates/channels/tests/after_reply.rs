@@ -1,5 +1,5 @@
 //! Tests what `join` pushes, broadcasts and tracks: it takes effect right after the `ok` reply, or not at all. Each row of
-//! `conformance/rows/channels.tsv` needs a test with its id in the name, such as `ch_a8`.
+//! `conformance/protocols/rows/channels.tsv` needs a test with its id in the name, such as `ch_a8`.
 
 use std::time::Duration;
 

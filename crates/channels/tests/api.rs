@@ -1,5 +1,5 @@
 //! Tests the HTTP API. An axum server on a thread of its own serves it, so that a test can stop a worker.
-//! `conformance/api` tests the server's own listeners, with curl and a fuzzer.
+//! `conformance/server/api` tests the server's own listeners, with curl and a fuzzer.
 
 mod batches;
 mod online;

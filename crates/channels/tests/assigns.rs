@@ -1,6 +1,6 @@
 //! Tests which data a channel sees: that of its route, of its socket, its own state, and whether a payload is JSON or
-//! bytes. Also tests that a socket gets Pings and Pongs. Each row of `conformance/rows/channels.tsv` needs a test with
-//! its id in the name, such as `ch_r9`.
+//! bytes. Also tests that a socket gets Pings and Pongs. Each row of `conformance/protocols/rows/channels.tsv` needs a
+//! test with its id in the name, such as `ch_r9`.
 
 use wingbeat_channels::MountOptions;
 

@@ -1,6 +1,6 @@
 //! Tests what a channel's callbacks can do, and what happens while one of them waits: its own later messages keep their
-//! order behind it, and nothing else is delayed. Each row of `conformance/rows/channels.tsv` needs a test with its id
-//! in the name, such as `ch_a7`.
+//! order behind it, and nothing else is delayed. Each row of `conformance/protocols/rows/channels.tsv` needs a test
+//! with its id in the name, such as `ch_a7`.
 
 use wingbeat_channels::MountOptions;
 use wingbeat_testkit::PATIENCE;

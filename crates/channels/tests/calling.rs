@@ -1,5 +1,5 @@
 //! Tests calls and infos from other tasks to a channel, and timeouts, which run if the channel gets nothing for a time.
-//! Each row of `conformance/rows/channels.tsv` needs a test with its id in the name, such as `ch_a18`.
+//! Each row of `conformance/protocols/rows/channels.tsv` needs a test with its id in the name, such as `ch_a18`.
 
 use std::time::Duration;
 

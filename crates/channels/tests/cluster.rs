@@ -1,6 +1,6 @@
 //! Tests several nodes: runs the suite that every adapter must pass with the hub, and tests what needs channels, such
-//! as the order of broadcasts. Each row of `conformance/rows/channels.tsv` needs a test with its id in the name, such
-//! as `ch_p7`.
+//! as the order of broadcasts. Each row of `conformance/protocols/rows/channels.tsv` needs a test with its id in the
+//! name, such as `ch_p7`.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};

@@ -1,6 +1,6 @@
 //! Tests what `Socket::connect` gets of a request, and how it refuses a client. Its lists of header fields must have
-//! neither `Cookie` nor `Authorization`, which contain secrets. Each row of `conformance/rows/channels.tsv` needs a test
-//! with its id in the name, such as `ch_c29`.
+//! neither `Cookie` nor `Authorization`, which contain secrets. Each row of `conformance/protocols/rows/channels.tsv`
+//! needs a test with its id in the name, such as `ch_c29`.
 
 use std::net::SocketAddr;
 use std::time::Duration;

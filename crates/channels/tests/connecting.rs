@@ -1,6 +1,6 @@
 //! Tests how a request becomes a socket, or is refused. Status and text of a refusal are those of Phoenix
-//! (`conformance/transcripts/http_*`). Each row of `conformance/rows/channels.tsv` needs a test with its id in the
-//! name, such as `ch_c8`.
+//! (`conformance/protocols/transcripts/http_*`). Each row of `conformance/protocols/rows/channels.tsv` needs a test
+//! with its id in the name, such as `ch_c8`.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;

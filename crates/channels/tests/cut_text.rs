@@ -1,6 +1,6 @@
 //! Tests text that was cut inside an emoji. Browsers write the remaining half as an escape in JSON, which is no valid
 //! Unicode. An application reads U+FFFD instead, and the client must not be disconnected. Each row of
-//! `conformance/rows/channels.tsv` needs a test with its id in the name, such as `ch_l6`.
+//! `conformance/protocols/rows/channels.tsv` needs a test with its id in the name, such as `ch_l6`.
 
 use serde::Deserialize;
 use serde_json::{Value, json};

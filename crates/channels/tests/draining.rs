@@ -1,6 +1,6 @@
 //! Tests draining, which closes connections in batches before a shutdown, without a network and with a paused clock.
-//! Clients learn from close code 1012 that the server restarts. Each row of `conformance/rows/channels.tsv` needs a
-//! test with its id in the name, such as `ch_r24`.
+//! Clients learn from close code 1012 that the server restarts. Each row of `conformance/protocols/rows/channels.tsv`
+//! needs a test with its id in the name, such as `ch_r24`.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};

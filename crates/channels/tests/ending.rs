@@ -1,6 +1,6 @@
 //! Tests how channels end: by their own reasons, by kicks, and when credentials expire (protocol.md, "Leaving, closing,
-//! crashing"). Clients rejoin after `phx_error`, but not after `phx_close`. Each row of `conformance/rows/channels.tsv`
-//! needs a test with its id in the name, such as `ch_a15`.
+//! crashing"). Clients rejoin after `phx_error`, but not after `phx_close`. Each row of
+//! `conformance/protocols/rows/channels.tsv` needs a test with its id in the name, such as `ch_a15`.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! Tests that no message is lost silently if the inbox of a worker is full. The limit is 64 commands, and the channel
-//! itself fills the inbox (event `flood`). Each row of `conformance/rows/channels.tsv` needs a test with its id in the
-//! name, such as `ch_a24`.
+//! itself fills the inbox (event `flood`). Each row of `conformance/protocols/rows/channels.tsv` needs a test with its
+//! id in the name, such as `ch_a24`.
 
 use wingbeat_channels::{Config, MountOptions};
 use wingbeat_transport::hooks::set_max_inbox_commands;

@@ -1,6 +1,6 @@
 //! Tests channels that handle broadcasts: those that they intercept, and those to topics that they have subscribed to.
-//! All other broadcasts go to clients without waking a channel. Each row of `conformance/rows/channels.tsv` needs a
-//! test with its id in the name, such as `ch_a12`.
+//! All other broadcasts go to clients without waking a channel. Each row of `conformance/protocols/rows/channels.tsv`
+//! needs a test with its id in the name, such as `ch_a12`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

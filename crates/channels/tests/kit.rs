@@ -1,5 +1,6 @@
 //! Tests the test kit for applications (`wingbeat_channels::testing`), and what needs its paused clock, such as
-//! timeouts. Each row of `conformance/rows/channels.tsv` needs a test with its id in the name, such as `ch_x1`.
+//! timeouts. Each row of `conformance/protocols/rows/channels.tsv` needs a test with its id in the name, such as
+//! `ch_x1`.
 
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;

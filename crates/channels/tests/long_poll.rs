@@ -1,6 +1,6 @@
 //! Tests long polling with plain HTTP requests (protocol.md). They are the requests of phoenix.js and of
-//! Wingbeat's clients. Each row of `conformance/rows/channels.tsv` needs a test with its id in the name, such as
-//! `ch_l1`.
+//! Wingbeat's clients. Each row of `conformance/protocols/rows/channels.tsv` needs a test with its id in the name, such
+//! as `ch_l1`.
 
 mod budgets;
 mod credentials;

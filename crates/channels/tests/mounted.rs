@@ -1,5 +1,5 @@
-//! Tests sockets in an axum server, and over HTTP/2. Each row of `conformance/rows/websocket.tsv` needs a test with its
-//! id in the name, such as `ws_x6`.
+//! Tests sockets in an axum server, and over HTTP/2. Each row of `conformance/protocols/rows/websocket.tsv` needs a
+//! test with its id in the name, such as `ws_x6`.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

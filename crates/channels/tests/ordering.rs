@@ -1,6 +1,6 @@
 //! Tests the order of messages under load: all members on all workers get all broadcasts of a sender, in order, and the
-//! reply to a join before any broadcast. Each row of `conformance/rows/channels.tsv` needs a test with its id in the
-//! name, such as `ch_p10`.
+//! reply to a join before any broadcast. Each row of `conformance/protocols/rows/channels.tsv` needs a test with its id
+//! in the name, such as `ch_p10`.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};

@@ -1,6 +1,6 @@
 //! Tests that a panic of the application ends only its channel, wherever it happens: in a callback, a destructor or a
-//! serializer. The socket and its other channels continue. Each row of `conformance/rows/channels.tsv` needs a test
-//! with its id in the name, such as `ch_r21`.
+//! serializer. The socket and its other channels continue. Each row of `conformance/protocols/rows/channels.tsv` needs
+//! a test with its id in the name, such as `ch_r21`.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! Tests presence from the view of an application and its clients, on one node and with the clock of the test kit.
 //! Clients compute who is present from the state and the diffs, so the order of both matters. Each row of
-//! `conformance/rows/channels.tsv` needs a test with its id in the name, such as `ch_t1`.
+//! `conformance/protocols/rows/channels.tsv` needs a test with its id in the name, such as `ch_t1`.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};

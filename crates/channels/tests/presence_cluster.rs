@@ -1,6 +1,6 @@
 //! Tests presence on several nodes, with the clock of the test kit and a network that can be cut. The times in the
-//! tests follow from the defaults of `ReplicationOptions`. Each row of `conformance/rows/channels.tsv` needs a test
-//! with its id in the name, such as `ch_t19`.
+//! tests follow from the defaults of `ReplicationOptions`. Each row of `conformance/protocols/rows/channels.tsv` needs
+//! a test with its id in the name, such as `ch_t19`.
 
 mod deploys;
 

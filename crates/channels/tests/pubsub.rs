@@ -1,6 +1,6 @@
 //! Tests broadcasts to channels: who gets them, in which order, and that each is encoded only once per serializer. Also
-//! tests how sockets are disconnected by their id. Each row of `conformance/rows/channels.tsv` needs a test with its id
-//! in the name, such as `ch_p5`.
+//! tests how sockets are disconnected by their id. Each row of `conformance/protocols/rows/channels.tsv` needs a test
+//! with its id in the name, such as `ch_p5`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

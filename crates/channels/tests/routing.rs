@@ -1,6 +1,6 @@
 //! Tests what the server answers to each message, and in which order (protocol.md, "Routing" and "Joining"). The
 //! expected messages are those that Phoenix sends, because its clients must work unchanged. Each row of
-//! `conformance/rows/channels.tsv` needs a test with its id in the name, such as `ch_r13`.
+//! `conformance/protocols/rows/channels.tsv` needs a test with its id in the name, such as `ch_r13`.
 
 use std::time::Duration;
 

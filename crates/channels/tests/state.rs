@@ -1,5 +1,5 @@
 //! Tests callbacks that borrow the application's state while they send, and the errors for payloads that are no JSON
-//! object. Each row of `conformance/rows/channels.tsv` needs a test with its id in the name, such as `ch_a7`.
+//! object. Each row of `conformance/protocols/rows/channels.tsv` needs a test with its id in the name, such as `ch_a7`.
 
 use std::sync::Mutex;
 

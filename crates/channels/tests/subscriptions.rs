@@ -1,5 +1,5 @@
-//! Tests subscriptions of tasks, and broadcasts from outside of channels. Each row of `conformance/rows/channels.tsv`
-//! needs a test with its id in the name, such as `ch_p1`.
+//! Tests subscriptions of tasks, and broadcasts from outside of channels. Each row of
+//! `conformance/protocols/rows/channels.tsv` needs a test with its id in the name, such as `ch_p1`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

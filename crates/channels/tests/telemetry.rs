@@ -1,7 +1,7 @@
 //! Tests the log, the statistics and the observers of sockets and channels. This is a program of its own, because
 //! `tracing` remembers for a whole process who listens to a log line. Each test has one thread and a paused clock, so
-//! that it sees only its own log lines, and durations are exact. Each row of `conformance/rows/channels.tsv` needs a
-//! test with its id in the name, such as `ch_x6`.
+//! that it sees only its own log lines, and durations are exact. Each row of `conformance/protocols/rows/channels.tsv`
+//! needs a test with its id in the name, such as `ch_x6`.
 
 use std::fmt::{Debug, Write as _};
 use std::sync::{Arc, LazyLock, Mutex};

@@ -1,6 +1,6 @@
 //! Tests the messages of each protocol version, and which version a client gets. They are compared byte for byte,
-//! because some clients split them at the commas instead of parsing them. Each row of `conformance/rows/channels.tsv`
-//! needs a test with its id in the name, such as `ch_m19`.
+//! because some clients split them at the commas instead of parsing them. Each row of
+//! `conformance/protocols/rows/channels.tsv` needs a test with its id in the name, such as `ch_m19`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -1,4 +1,4 @@
-//! The program of the chat: its arguments and settings. `conformance/browser` tests its page, and the tests of
+//! The program of the chat: its arguments and settings. `conformance/pages/browser` tests its page, and the tests of
 //! `wingbeat demo` its routes.
 #![cfg(unix)]
 

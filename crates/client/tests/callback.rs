@@ -1,5 +1,5 @@
 //! Tests of the callback client against a server that the test plays. A test named `cl_wx3_…` covers row WX3 of
-//! `conformance/rows`: `cargo xtask spec` looks for this name.
+//! `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use std::sync::Mutex;
 use std::time::Duration;

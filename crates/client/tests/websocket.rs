@@ -1,5 +1,5 @@
 //! Tests of `WebSocket` on one connection: messages, closing, timeouts, and its use as a stream and sink. A test named
-//! `cl_gn52_…` covers row GN52 of `conformance/rows`: `cargo xtask spec` looks for this name.
+//! `cl_gn52_…` covers row GN52 of `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use std::sync::Mutex;
 use std::time::Duration;

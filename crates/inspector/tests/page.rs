@@ -1,7 +1,8 @@
 //! The inspector's page: what it shows, what it can change, and who may open it. A channel client plays the page;
-//! `conformance/inspector` tests the real one in a browser.
+//! `conformance/pages/inspector` tests the real one in a browser.
 //!
-//! A test called `cl_in14_..` covers row IN14 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+//! A test called `cl_in14_..` covers row IN14 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it
+//! by name.
 
 use std::collections::HashMap;
 use std::time::Duration;

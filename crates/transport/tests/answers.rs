@@ -1,6 +1,6 @@
 //! Answers keep their order, whatever else is sent between them, and whether they are copied or not. `expected_answers`
-//! lists what `answer` sends, so change both together. `cargo xtask spec` finds the tests for `conformance/rows` by
-//! names such as `ws_sec10_…`.
+//! lists what `answer` sends, so change both together. `cargo xtask spec` finds the tests for
+//! `conformance/protocols/rows` by names such as `ws_sec10_…`.
 
 use std::io::Write;
 use std::sync::mpsc::channel;

@@ -1,6 +1,6 @@
 //! The callbacks of Cowboy's `cowboy_websocket`, and when they are called: rows CB1 to CB5. The handlers log their
 //! callbacks, and the tests read this log line by line, so one callback too many fails, too. `cargo xtask spec` finds
-//! the tests for `conformance/rows` by names such as `ws_cb1_…`.
+//! the tests for `conformance/protocols/rows` by names such as `ws_cb1_…`.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! All ways a connection can end, as in Cowboy's `terminate` callback: rows CB25 to CB36. For each, the handler must
 //! get the right cause, code and reason. `panics.rs` has more tests of panics. `cargo xtask spec` finds the tests for
-//! `conformance/rows` by names such as `ws_cb25_…`.
+//! `conformance/protocols/rows` by names such as `ws_cb25_…`.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
 //! Cowboy's options and commands for an application, except those that other files test: rows CB6 to CB44.
-//! `cargo xtask spec` finds the tests for `conformance/rows` by names such as `ws_cb6_…`.
+//! `cargo xtask spec` finds the tests for `conformance/protocols/rows` by names such as `ws_cb6_…`.
 
 use std::sync::mpsc::channel;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Mounts: the requests that they get, answers that take time, and mounts that fail. Until a request is decided, its
 //! connection must wait with all further input, and other connections must not. `cargo xtask spec` finds the tests for
-//! `conformance/rows` by names such as `ws_s14_…`.
+//! `conformance/protocols/rows` by names such as `ws_s14_…`.
 
 use std::pin::Pin;
 use std::sync::mpsc::{Receiver, Sender, channel};

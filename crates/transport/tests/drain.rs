@@ -1,6 +1,6 @@
 //! Servers that drain: they close their connections in batches, each mount in its own way, and serve those that were
 //! already waiting. The time between two batches is random, from 0.5 to 1.5 times the interval. `cargo xtask spec`
-//! finds the tests for `conformance/rows` by names such as `ws_c11_…`.
+//! finds the tests for `conformance/protocols/rows` by names such as `ws_c11_…`.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 //! Peers that do not read, handlers that pause reading, and the memory that both may take. `cargo xtask spec` finds the
-//! tests for `conformance/rows` by names such as `ws_l9_…`.
+//! tests for `conformance/protocols/rows` by names such as `ws_l9_…`.
 
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;

@@ -1,5 +1,5 @@
 //! Messages that the handler gets in parts, as they arrive, and text that is not checked. `cargo xtask spec` finds the
-//! tests for `conformance/rows` by names such as `ws_cb3_…`.
+//! tests for `conformance/protocols/rows` by names such as `ws_cb3_…`.
 
 use std::sync::mpsc::{Receiver, channel};
 

@@ -1,6 +1,6 @@
 //! Requests that are not for a mount go to hyper. Later upgrades on the same connection go back to a worker. No byte
 //! may be lost on the way, even if a client sends much before it gets an answer. `cargo xtask spec` finds the tests for
-//! `conformance/rows` by names such as `ws_s14_…`.
+//! `conformance/protocols/rows` by names such as `ws_s14_…`.
 
 use std::convert::Infallible;
 use std::pin::Pin;

@@ -1,5 +1,5 @@
 //! Requirements of RFC 9110, 9112 and 9113 for requests to mounts and for their responses. `cargo xtask spec` finds the
-//! tests for `conformance/rows` by names such as `ws_s7_…`.
+//! tests for `conformance/protocols/rows` by names such as `ws_s7_…`.
 
 use std::time::SystemTime;
 

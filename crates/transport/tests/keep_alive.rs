@@ -1,5 +1,5 @@
 //! The server's Pings, peers that do not answer, and messages that never end. The server's clock is paused.
-//! `cargo xtask spec` finds the tests for `conformance/rows` by names such as `ws_p6_…`.
+//! `cargo xtask spec` finds the tests for `conformance/protocols/rows` by names such as `ws_p6_…`.
 
 use std::io::Read;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! What is logged: the events of connections, but never a secret. The log is one for the whole process, so all tests
-//! here share it, and this file is a program of its own. `cargo xtask spec` finds the tests for `conformance/rows` by
-//! names such as `ws_s7_…`.
+//! here share it, and this file is a program of its own. `cargo xtask spec` finds the tests for
+//! `conformance/protocols/rows` by names such as `ws_s7_…`.
 
 mod support;
 

@@ -1,6 +1,6 @@
 //! An observer gets exactly what is on the wire, however the input was split and whichever path the output took through
-//! the server. `act` has a command for each of these paths. `cargo xtask spec` finds the tests for `conformance/rows`
-//! by names such as `ws_cb43_…`.
+//! the server. `act` has a command for each of these paths. `cargo xtask spec` finds the tests for
+//! `conformance/protocols/rows` by names such as `ws_cb43_…`.
 
 use std::io::{Read, Write};
 use std::sync::mpsc::{Receiver, Sender, channel};

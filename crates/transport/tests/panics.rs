@@ -1,5 +1,5 @@
 //! If a handler panics, its own connection ends with 1011, and everything else continues. The path of a connection
-//! names the callback that panics. `cargo xtask spec` finds the tests for `conformance/rows` by names such as
+//! names the callback that panics. `cargo xtask spec` finds the tests for `conformance/protocols/rows` by names such as
 //! `ws_cb30_…`.
 
 use std::sync::mpsc::{Receiver, Sender, channel};

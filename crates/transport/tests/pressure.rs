@@ -1,6 +1,6 @@
 //! Peers that do not read: which messages are dropped, which never are, and how drops are reported. Messages are
 //! numbered, so that each test can compare what arrived with what the server counted as dropped. `cargo xtask spec`
-//! finds the tests for `conformance/rows` by names such as `ws_sec10_…`.
+//! finds the tests for `conformance/protocols/rows` by names such as `ws_sec10_…`.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 

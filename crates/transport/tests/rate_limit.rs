@@ -1,5 +1,5 @@
 //! Peers that send too much: the server closes the connection, or reads more slowly and loses nothing.
-//! `cargo xtask spec` finds the tests for `conformance/rows` by names such as `ws_l10_…`.
+//! `cargo xtask spec` finds the tests for `conformance/protocols/rows` by names such as `ws_l10_…`.
 
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;

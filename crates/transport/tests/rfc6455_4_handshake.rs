@@ -1,5 +1,5 @@
 //! The opening handshake of `Server::handler`, on the wire (RFC 6455 §4.2, §4.4). `cargo xtask spec` finds the tests
-//! for `conformance/rows` by names such as `ws_s1_…`.
+//! for `conformance/protocols/rows` by names such as `ws_s1_…`.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
 //! Messages in both directions over a real socket, and peers that send invalid frames (RFC 6455 §5, §6, §8).
-//! `cargo xtask spec` finds the tests for `conformance/rows` by names such as `ws_f16_…`.
+//! `cargo xtask spec` finds the tests for `conformance/protocols/rows` by names such as `ws_f16_…`.
 
 use std::time::Duration;
 

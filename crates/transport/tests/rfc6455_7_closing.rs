@@ -1,5 +1,5 @@
 //! The closing handshake, started by either side, and connections that end without one (RFC 6455 §7).
-//! `cargo xtask spec` finds the tests for `conformance/rows` by names such as `ws_c1_…`.
+//! `cargo xtask spec` finds the tests for `conformance/protocols/rows` by names such as `ws_c1_…`.
 
 use std::io::ErrorKind;
 use std::time::Duration;

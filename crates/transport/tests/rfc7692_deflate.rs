@@ -1,5 +1,5 @@
 //! permessage-deflate on the wire: the negotiation, which messages are compressed, shared frames, and errors.
-//! `cargo xtask spec` finds the tests for `conformance/rows` by names such as `ws_d5_…`.
+//! `cargo xtask spec` finds the tests for `conformance/protocols/rows` by names such as `ws_d5_…`.
 
 use std::sync::Arc;
 use std::sync::mpsc::channel;

@@ -1,5 +1,5 @@
 //! WebSockets over HTTP/2 (RFC 8441) on the server's own listener: rows X. `cargo xtask spec` finds the tests for
-//! `conformance/rows` by names such as `ws_x1_…`.
+//! `conformance/protocols/rows` by names such as `ws_x1_…`.
 
 use std::net::SocketAddr;
 use std::time::Duration;

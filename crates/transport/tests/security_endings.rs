@@ -1,5 +1,5 @@
 //! Peers that close or half-close their connection at the worst moment, and peers that never close it.
-//! `cargo xtask spec` finds the tests for `conformance/rows` by names such as `ws_sec6_…`.
+//! `cargo xtask spec` finds the tests for `conformance/protocols/rows` by names such as `ws_sec6_…`.
 
 use std::io::Write;
 use std::sync::mpsc::{Receiver, Sender, channel};

@@ -1,5 +1,5 @@
 //! Attacks on the opening handshake, over a real socket: forbidden origins, and bytes after the request.
-//! `cargo xtask spec` finds the tests for `conformance/rows` by names such as `ws_sec1_…`.
+//! `cargo xtask spec` finds the tests for `conformance/protocols/rows` by names such as `ws_sec1_…`.
 
 use std::io::Read;
 

@@ -2,7 +2,7 @@
 //! request heads and messages that never end. The peers run in the same process, so their memory counts, too. Therefore
 //! they are made before the counting starts, or hold no memory. This file is a program of its own, and its tests run
 //! one at a time, because the allocator counts for the whole process. `cargo xtask spec` finds the tests for
-//! `conformance/rows` by names such as `ws_sec7_…`.
+//! `conformance/protocols/rows` by names such as `ws_sec7_…`.
 
 #![allow(unsafe_code, reason = "an allocator that counts")]
 

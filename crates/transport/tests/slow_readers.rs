@@ -1,6 +1,7 @@
 //! Peers that read slowly get everything that was sent before the end, and do not count as silent meanwhile. This needs
 //! more data than the system buffers, and timeouts much shorter than the reading takes. The server's clock is paused,
-//! and advances as the peer reads. `cargo xtask spec` finds the tests for `conformance/rows` by names such as `ws_c4_…`.
+//! and advances as the peer reads. `cargo xtask spec` finds the tests for `conformance/protocols/rows` by names such as
+//! `ws_c4_…`.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};

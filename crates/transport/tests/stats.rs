@@ -1,5 +1,5 @@
 //! The statistics are exact, and name the callback that blocks a worker. Users' dashboards depend on the labels that
-//! are compared here. `cargo xtask spec` finds the tests for `conformance/rows` by names such as `ws_cb43_…`.
+//! are compared here. `cargo xtask spec` finds the tests for `conformance/protocols/rows` by names such as `ws_cb43_…`.
 
 use std::io::{Read, Write};
 use std::time::Duration;

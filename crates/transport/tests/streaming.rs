@@ -1,6 +1,6 @@
 //! Messages sent in fragments as they become available. Until such a message ends, only control frames may come between
 //! its fragments, and the memory for all that waits is limited. `cargo xtask spec` finds the tests for
-//! `conformance/rows` by names such as `ws_sec15_…`.
+//! `conformance/protocols/rows` by names such as `ws_sec15_…`.
 
 use std::pin::pin;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 //! How the server determines a client's address: from the socket, a PROXY header or a header field; and its limits per
-//! address. `cargo xtask spec` finds the tests for `conformance/rows` by names such as `ws_l12_…`.
+//! address. `cargo xtask spec` finds the tests for `conformance/protocols/rows` by names such as `ws_l12_…`.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::SocketAddr;

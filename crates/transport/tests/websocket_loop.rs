@@ -1,6 +1,6 @@
 //! The loop `while let Some(message) = socket.recv().await`: it gets each message once and in order, even if its
 //! futures are dropped, and a loop that does not receive slows down only its own peer. `cargo xtask spec` finds the
-//! tests for `conformance/rows` by names such as `ws_sec14_…`.
+//! tests for `conformance/protocols/rows` by names such as `ws_sec14_…`.
 
 use std::pin::pin;
 use std::sync::mpsc::{Receiver, channel};

@@ -1,6 +1,6 @@
 //! Properties of all streams, tested with random ones: the way they are split does not matter, sent messages arrive,
-//! and nothing panics. A test named `ws_sec14_…` covers row SEC14 of `conformance/rows`: `cargo xtask spec` looks for
-//! this name.
+//! and nothing panics. A test named `ws_sec14_…` covers row SEC14 of `conformance/protocols/rows`: `cargo xtask spec`
+//! looks for this name.
 
 use proptest::prelude::*;
 use wingbeat_websocket::{CloseCode, CloseFrame, Connection, Limits, MessageKind, Received, Role};

@@ -1,5 +1,5 @@
 //! RFC 6455 §10.4: each limit, with a value at the limit, one below and one above. A test named `ws_l1_…` covers row L1
-//! of `conformance/rows`: `cargo xtask spec` looks for this name.
+//! of `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use wingbeat_websocket::{Connection, Limits, ProtocolError, Received, Role};
 

@@ -1,5 +1,5 @@
 //! RFC 6455 §4.1: the request of a client, and the responses that open the connection. A test named `ws_h1_…` covers
-//! row H1 of `conformance/rows`: `cargo xtask spec` looks for this name.
+//! row H1 of `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use http::{HeaderMap, HeaderValue};
 use wingbeat_websocket::handshake::{

@@ -1,5 +1,5 @@
 //! RFC 6455 §4.2 and §4.4: which requests a server accepts, and its responses to others. A test named `ws_s1_…` covers
-//! row S1 of `conformance/rows`: `cargo xtask spec` looks for this name.
+//! row S1 of `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use http::header::{CONNECTION, SEC_WEBSOCKET_VERSION, UPGRADE};
 use http::{Request, Version};

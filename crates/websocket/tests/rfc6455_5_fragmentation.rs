@@ -1,5 +1,5 @@
 //! RFC 6455 §5.4: messages in fragments, with control frames in between. A test named `ws_f15_…` covers row F15 of
-//! `conformance/rows`: `cargo xtask spec` looks for this name.
+//! `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use wingbeat_websocket::{Connection, Limits, MessageKind, ProtocolError, Role, SendError};
 

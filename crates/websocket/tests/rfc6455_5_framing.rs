@@ -1,5 +1,5 @@
 //! RFC 6455 §5.1-5.3 and §5.5: the form of frames, and the byte at which an invalid frame fails. A test named `ws_f1_…`
-//! covers row F1 of `conformance/rows`: `cargo xtask spec` looks for this name.
+//! covers row F1 of `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use wingbeat_websocket::hooks::encode_server_frame_with;
 use wingbeat_websocket::{

@@ -1,5 +1,5 @@
 //! RFC 6455 §5.5.2 and §5.5.3: Pings are answered, Pongs are not. A test named `ws_p1_…` covers row P1 of
-//! `conformance/rows`: `cargo xtask spec` looks for this name.
+//! `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use wingbeat_websocket::{Connection, Limits, Received, Role};
 

@@ -1,5 +1,5 @@
 //! RFC 6455 §5.5.1 and §7: the closing handshake, and failing the connection. A test named `ws_c1_…` covers row C1 of
-//! `conformance/rows`: `cargo xtask spec` looks for this name.
+//! `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use wingbeat_websocket::{CloseCode, CloseFrame, Connection, Limits, MessageKind, ProtocolError, Received, Role};
 

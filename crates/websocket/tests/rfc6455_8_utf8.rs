@@ -1,5 +1,5 @@
 //! RFC 6455 §5.6 and §8.1: text is UTF-8 across frames and reads. Invalid text fails at its first invalid byte. A test
-//! named `ws_t1_…` covers row T1 of `conformance/rows`: `cargo xtask spec` looks for this name.
+//! named `ws_t1_…` covers row T1 of `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use wingbeat_websocket::hooks::DirectInput;
 use wingbeat_websocket::{Connection, Limits, MessageKind, ProtocolError, Role, SendError};

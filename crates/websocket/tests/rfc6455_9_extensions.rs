@@ -1,5 +1,5 @@
 //! RFC 6455 §9.1: the grammar of extension offers, as a server reads them. A test named `ws_e1_…` covers row E1 of
-//! `conformance/rows`: `cargo xtask spec` looks for this name.
+//! `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use http::{HeaderValue, Request};
 use wingbeat_websocket::handshake::{HandshakeError, UpgradeRequest};

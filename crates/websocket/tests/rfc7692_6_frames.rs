@@ -1,5 +1,5 @@
 //! RFC 7692 §6: which frames may be marked as compressed, and which frames may arrive between them. A test named
-//! `ws_f5_…` covers row F5 of `conformance/rows`: `cargo xtask spec` looks for this name.
+//! `ws_f5_…` covers row F5 of `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use wingbeat_websocket::deflate::DeflatePool;
 use wingbeat_websocket::{Connection, Limits, ProtocolError, Role};

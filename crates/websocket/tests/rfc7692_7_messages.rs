@@ -1,5 +1,5 @@
 //! RFC 7692 §7.2, §8: compressed messages, context takeover, windows and limits. A test named `ws_d18_…` covers row D18
-//! of `conformance/rows`: `cargo xtask spec` looks for this name.
+//! of `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use wingbeat_websocket::deflate::{Compression, DeflateConfig, DeflatePool};
 use wingbeat_websocket::hooks::compress_from;

@@ -1,5 +1,5 @@
 //! RFC 7692 §5, §7.1: offers of clients and answers of servers. A test named `ws_d1_…` covers row D1 of
-//! `conformance/rows`: `cargo xtask spec` looks for this name.
+//! `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use std::sync::Arc;
 

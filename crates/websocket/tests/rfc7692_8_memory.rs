@@ -1,6 +1,6 @@
 //! The memory that compression needs, counted by the allocator. Each test warms up the shared pool before it measures,
-//! because the pool keeps its memory. A test named `ws_d22_…` covers row D22 of `conformance/rows`: `cargo xtask spec`
-//! looks for this name.
+//! because the pool keeps its memory. A test named `ws_d22_…` covers row D22 of `conformance/protocols/rows`:
+//! `cargo xtask spec` looks for this name.
 
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
 //! Properties of all compressed streams, tested with random ones: sent messages arrive however the stream is split, and
-//! nothing panics. A test named `ws_sec31_…` covers row SEC31 of `conformance/rows`: `cargo xtask spec` looks for this
-//! name.
+//! nothing panics. A test named `ws_sec31_…` covers row SEC31 of `conformance/protocols/rows`: `cargo xtask spec` looks
+//! for this name.
 
 use proptest::prelude::*;
 use wingbeat_websocket::deflate::{Compression, DeflateConfig, DeflatePool};

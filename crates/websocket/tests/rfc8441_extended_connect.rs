@@ -1,5 +1,5 @@
 //! RFC 8441 and RFC 9220: a WebSocket on a stream of HTTP/2 or HTTP/3, opened by extended CONNECT. A test named
-//! `ws_x2_…` covers row X2 of `conformance/rows`: `cargo xtask spec` looks for this name.
+//! `ws_x2_…` covers row X2 of `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri, Version};

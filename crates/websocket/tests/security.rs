@@ -1,5 +1,6 @@
 //! Attacks that succeeded against other implementations. Each test names the implementation and says why the attack
-//! fails here. A test named `ws_sec2_…` covers row SEC2 of `conformance/rows`: `cargo xtask spec` looks for this name.
+//! fails here. A test named `ws_sec2_…` covers row SEC2 of `conformance/protocols/rows`: `cargo xtask spec` looks for
+//! this name.
 //!
 //! Attacks that break one rule of a specification are in the file for its section. Those that use up memory are in
 //! `security_memory.rs`.

@@ -1,6 +1,6 @@
 //! The memory that a hostile peer can use, counted by the allocator. Buffers of the test itself are allocated before a
-//! measurement begins. A test named `ws_sec7_…` covers row SEC7 of `conformance/rows`: `cargo xtask spec` looks for
-//! this name.
+//! measurement begins. A test named `ws_sec7_…` covers row SEC7 of `conformance/protocols/rows`: `cargo xtask spec`
+//! looks for this name.
 
 use wingbeat_websocket::{Connection, Limits, ProtocolError, Received, Role};
 

@@ -1,5 +1,5 @@
 //! Messages received in parts equal those received whole, and fail with the same errors, however the bytes are split. A
-//! test named `ws_f16_…` covers row F16 of `conformance/rows`: `cargo xtask spec` looks for this name.
+//! test named `ws_f16_…` covers row F16 of `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use wingbeat_websocket::{Connection, Limits, MessageKind, ProtocolError, Received, ReceivedFragment, Role};
 

@@ -1,4 +1,4 @@
-//! Tests the example `board` on one node. `conformance/browser/board.test.js` tests its page, and several nodes.
+//! Tests the example `board` on one node. `conformance/pages/browser/board.test.js` tests its page, and several nodes.
 
 #[allow(dead_code, reason = "its main is not called")]
 #[path = "../examples/board/main.rs"]

@@ -1,6 +1,6 @@
 """The server's rule for the state of an answer, for the fakes. This file does no IO.
 
-The cases in conformance/sdk/answer-states.json keep both in sync. A fake has no clock, so no answer is ever lost.
+The cases in conformance/packages/sdk/answer-states.json keep both in sync. A fake has no clock, so no answer is ever lost.
 """
 
 from collections.abc import Callable, Iterable

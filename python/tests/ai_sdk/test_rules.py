@@ -11,7 +11,7 @@ from wingbeat.ai_sdk._chunks import Verdict, is_approved_result, opening_chunks,
 from wingbeat.ai_sdk._draft import Draft
 from wingbeat.ai_sdk._request import BadRequest, parse_ask, parse_stop
 
-TABLE = json.loads((Path(__file__).parents[3] / "conformance/answers/scenarios/rules.json").read_text())
+TABLE = json.loads((Path(__file__).parents[3] / "conformance/packages/answers/scenarios/rules.json").read_text())
 NOW = TABLE.pop("now")
 NEXT = TABLE.pop("next")
 

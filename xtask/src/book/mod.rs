@@ -26,7 +26,7 @@ pub(crate) fn folder(workspace: &Workspace) -> PathBuf {
 /// Builds the book, and tests it in a browser.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut tally = build(workspace, None)?;
-    let mut node = conformance::node_test(workspace, "book");
+    let mut node = conformance::node_test(workspace, "manual/book");
     node.env("WINGBEAT_BOOK", folder(workspace)).envs(install::browser_for_pages());
     tally += Tally::of(&workspace.run(&mut node)?);
     Ok(tally)

@@ -7,11 +7,11 @@ use crate::workspace::{Failure, Workspace};
 
 pub(super) const TARGET: &str = "wasm32-unknown-unknown";
 
-/// Lints and builds the packages `example` and `probe` of `conformance/wasm`, and writes the JavaScript that loads
-/// them. `probe` lets tests call the client.
+/// Lints and builds the packages `example` and `probe` of `conformance/packages/wasm`, and writes the JavaScript that
+/// loads them. `probe` lets tests call the client.
 pub(crate) fn build(workspace: &Workspace) -> Result<Tally, Failure> {
     let Some(toolchain) = Toolchain::with_target(workspace, TARGET)? else { return Ok(skip(TARGET)) };
-    let folder = workspace.root.join("conformance/wasm");
+    let folder = workspace.root.join("conformance/packages/wasm");
     let cargo = |arguments: &[&str]| {
         let mut cargo = toolchain.cargo(workspace, arguments);
         cargo.current_dir(&folder).env("CARGO_TARGET_DIR", workspace.target.join("wasm"));
@@ -29,7 +29,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     if built != Tally::PASSED {
         return Ok(built);
     }
-    let mut node = node_test(workspace, "wasm");
+    let mut node = node_test(workspace, "packages/wasm");
     node.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?);
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
     Ok(Tally::of(&workspace.run(&mut node)?))

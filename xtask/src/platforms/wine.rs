@@ -46,7 +46,8 @@ pub(crate) fn programs(workspace: &Workspace) -> Result<Tally, Failure> {
 
     let mut node = workspace.command("node");
     node.args(["--test", "--test-force-exit", "--test-concurrency=1"]).current_dir(workspace.root.join("conformance"));
-    node.args(["phoenix/phoenix.test.js", "phoenix/phoenix-1.7.test.js", "windows/program.test.js"]);
+    node.args(["protocols/phoenix/phoenix.test.js", "protocols/phoenix/phoenix-1.7.test.js"]);
+    node.arg("windows/program.test.js");
     node.env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_WINE", wine.launcher("wine", None)?);
     node.env("WINGBEAT_WINDOWS_BUILD", &built).env("WINGBEAT_CONSOLE_EVENT", wine.folder.join("console-event.exe"));
     let mut tally = Tally::of(&workspace.run(&mut node)?);

@@ -1,7 +1,7 @@
 // An application that sends messages of a campaign from its transactions, with `wingbeat.broadcast`.
 
-import { Session, sql } from "../../kit/postgres.js";
-import { eventually } from "../../kit/wait.js";
+import { Session, sql } from "../../../kit/postgres.js";
+import { eventually } from "../../../kit/wait.js";
 import { SCHEMA } from "../cluster.js";
 
 /** @typedef {import("./ledger.js").Message} Message */

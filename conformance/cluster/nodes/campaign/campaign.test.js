@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { randomInt } from "node:crypto";
 import { test } from "node:test";
 
-import { ALL_BROKERS } from "../../kit/brokers.js";
+import { ALL_BROKERS } from "../../../kit/brokers.js";
 import { Boards, startNodes } from "../rooms/boards.js";
 import { brokerFaults, nodeFaults } from "./faults.js";
 import { startNats } from "./nats.js";

@@ -1,6 +1,6 @@
 // NATS with three servers, each of which has a replica of the log.
 
-import { eventually } from "../../kit/wait.js";
+import { eventually } from "../../../kit/wait.js";
 import { CLUSTER } from "../cluster.js";
 import { prepareServers } from "./server.js";
 

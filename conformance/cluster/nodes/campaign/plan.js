@@ -1,6 +1,6 @@
 // Chooses the rounds of a campaign. They depend only on the seed and on the kinds of faults that the set-up has.
 
-import { randomNumbers } from "../../kit/random.js";
+import { randomNumbers } from "../../../kit/random.js";
 
 /**
  * @typedef {object} Fault

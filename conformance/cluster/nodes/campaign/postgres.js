@@ -2,9 +2,9 @@
 
 import { setTimeout as pause } from "node:timers/promises";
 
-import { Postgres, urlOf } from "../../kit/postgres.js";
-import { FaultyProxy } from "../../kit/proxy.js";
-import { eventually } from "../../kit/wait.js";
+import { Postgres, urlOf } from "../../../kit/postgres.js";
+import { FaultyProxy } from "../../../kit/proxy.js";
+import { eventually } from "../../../kit/wait.js";
 import { SCHEMA } from "../cluster.js";
 
 /** The function of a trigger that fails as a full disk does. */

@@ -1,6 +1,6 @@
 // Redis with Sentinel, and Redis Cluster. The servers tell each other and the nodes the ports of their relays.
 
-import { eventually } from "../../kit/wait.js";
+import { eventually } from "../../../kit/wait.js";
 import { CLUSTER } from "../cluster.js";
 import { prepareServers } from "./server.js";
 

@@ -4,9 +4,9 @@ import { writeFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
 
-import { Broker } from "../../kit/brokers.js";
-import { holdPort } from "../../kit/port.js";
-import { FaultyProxy } from "../../kit/proxy.js";
+import { Broker } from "../../../kit/brokers.js";
+import { holdPort } from "../../../kit/port.js";
+import { FaultyProxy } from "../../../kit/proxy.js";
 
 /** @typedef {Awaited<ReturnType<typeof prepare>>} Server */
 

@@ -3,7 +3,7 @@
 import { EventEmitter, once } from "node:events";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { FaultyProxy } from "../../kit/proxy.js";
+import { FaultyProxy } from "../../../kit/proxy.js";
 import { Listener, Speaker } from "../fleet.js";
 import { Application } from "./application.js";
 import { Account, Ledger } from "./ledger.js";

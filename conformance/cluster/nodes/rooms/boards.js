@@ -8,8 +8,8 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 
-import { Broker } from "../../kit/brokers.js";
-import { eventually } from "../../kit/wait.js";
+import { Broker } from "../../../kit/brokers.js";
+import { eventually } from "../../../kit/wait.js";
 import { Cluster } from "../cluster.js";
 import { Ledger } from "./ledger.js";
 import { connect, Member } from "./member.js";
@@ -65,7 +65,7 @@ export class Boards {
   /**
    * Starts a broker, its nodes and the members of `count` boards, which stop when the test ends.
    * @param {TestContext} t
-   * @param {import("../../kit/brokers.js").Name} name
+   * @param {import("../../../kit/brokers.js").Name} name
    * @param {{ count: number, program?: string }} options
    */
   static async start(t, name, { count, program }) {

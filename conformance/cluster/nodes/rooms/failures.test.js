@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { brokersFor } from "../../kit/brokers.js";
-import { limit } from "../../kit/wait.js";
+import { brokersFor } from "../../../kit/brokers.js";
+import { limit } from "../../../kit/wait.js";
 import { Boards } from "./boards.js";
 
 const isLarge = Boolean(process.env.WINGBEAT_ALL);

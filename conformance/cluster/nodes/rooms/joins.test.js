@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { Node } from "../cluster.js";
-import { Broker, brokersFor, skipIfChosen } from "../../kit/brokers.js";
+import { Broker, brokersFor, skipIfChosen } from "../../../kit/brokers.js";
 import { pick, startNodes } from "./boards.js";
 import { Ledger } from "./ledger.js";
 import { connect, connectByLongPoll, Member } from "./member.js";

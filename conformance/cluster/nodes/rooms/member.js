@@ -3,7 +3,7 @@
 import { EventEmitter, once } from "node:events";
 import { WebSocket } from "ws";
 
-import { client } from "../../kit/clients.js";
+import { client } from "../../../kit/clients.js";
 
 /** @typedef {import("../fleet.js").Socket} Socket */
 /** @typedef {import("./ledger.js").Ledger} Ledger */

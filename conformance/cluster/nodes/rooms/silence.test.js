@@ -7,10 +7,10 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { Broker, brokersFor } from "../../kit/brokers.js";
-import { answered } from "../../kit/channel.js";
-import { FaultyProxy } from "../../kit/proxy.js";
-import { eventually, limit } from "../../kit/wait.js";
+import { Broker, brokersFor } from "../../../kit/brokers.js";
+import { answered } from "../../../kit/channel.js";
+import { FaultyProxy } from "../../../kit/proxy.js";
+import { eventually, limit } from "../../../kit/wait.js";
 import { startNats } from "../campaign/nats.js";
 import { startCluster, startSentinel } from "../campaign/redis.js";
 import { CLUSTER, Cluster } from "../cluster.js";

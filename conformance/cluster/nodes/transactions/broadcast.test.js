@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Broker, brokersFor } from "../../kit/brokers.js";
-import { eventually } from "../../kit/wait.js";
+import { Broker, brokersFor } from "../../../kit/brokers.js";
+import { eventually } from "../../../kit/wait.js";
 import { Cluster } from "../cluster.js";
 import { Listener } from "../fleet.js";
 import { spareTime } from "../spare-time.js";

@@ -3,8 +3,8 @@
 import { randomInt } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { Session, sql } from "../../kit/postgres.js";
-import { eventually } from "../../kit/wait.js";
+import { Session, sql } from "../../../kit/postgres.js";
+import { eventually } from "../../../kit/wait.js";
 import { SCHEMA } from "../cluster.js";
 
 /**

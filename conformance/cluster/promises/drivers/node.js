@@ -2,7 +2,7 @@
 
 import { WebSocket } from "ws";
 
-import { client, keepPlace } from "../../kit/clients.js";
+import { client, keepPlace } from "../../../kit/clients.js";
 import { drive } from "./script.js";
 
 /** @param {string} name a client of the kit */

@@ -2,8 +2,8 @@
 
 import { readFile } from "node:fs/promises";
 
-import { launchChromium } from "../../kit/chromium.js";
-import { keepPlace } from "../../kit/clients.js";
+import { launchChromium } from "../../../kit/chromium.js";
+import { keepPlace } from "../../../kit/clients.js";
 
 /** @typedef {import("./script.js").Command} Command */
 
@@ -33,7 +33,7 @@ export function inPage(npmPackage) {
     await page.exposeFunction("report", report);
     const modules = [
       await moduleFrom("./script.js"),
-      npmPackage ? await moduleFrom(`../../node_modules/${npmPackage}/priv/static/phoenix.mjs`) : "/wingbeat.js",
+      npmPackage ? await moduleFrom(`../../../node_modules/${npmPackage}/priv/static/phoenix.mjs`) : "/wingbeat.js",
       moduleOf(npmPackage ? `export ${keepPlace}` : ""),
     ];
     const driver = await page.evaluateHandle(

@@ -1,10 +1,10 @@
-// Runs the Python client in a process: the program `python.py`. It needs `conformance/sdk/setup.sh`.
+// Runs the Python client in a process: the program `python.py`. It needs `conformance/packages/sdk/setup.sh`.
 
 import { join } from "node:path";
 
-import { Program } from "../../kit/program.js";
+import { Program } from "../../../kit/program.js";
 
-const PYTHON = join(import.meta.dirname, "../../sdk/.venv/bin/python");
+const PYTHON = join(import.meta.dirname, "../../../packages/sdk/.venv/bin/python");
 
 /** @param {import("./script.js").Options} options @returns {Promise<import("./script.js").Driver>} */
 export async function inPython({ address, report }) {

@@ -2,7 +2,7 @@
 
 import { dirname, join } from "node:path";
 
-import { Program, variable } from "../../kit/program.js";
+import { Program, variable } from "../../../kit/program.js";
 
 /** @param {import("./script.js").Options} options @returns {Promise<import("./script.js").Driver>} */
 export async function inRust({ address, transport, maxBufferedBytes, report }) {

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { WebSocket } from "ws";
 
-import { join } from "../../kit/channel.js";
-import { client as library } from "../../kit/clients.js";
-import { PATIENCE } from "../../kit/wait.js";
+import { join } from "../../../kit/channel.js";
+import { client as library } from "../../../kit/clients.js";
+import { PATIENCE } from "../../../kit/wait.js";
 import { LARGE_BYTES, sendSlowly } from "../slow-link.js";
 import { untilEach } from "../until.js";
 

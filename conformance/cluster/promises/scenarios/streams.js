@@ -4,7 +4,7 @@ import { LONG_LIFETIME } from "../drivers/streams/driver.js";
 import { untilEach } from "../until.js";
 
 /** @typedef {import("../client.js").Client} Client */
-/** @typedef {import("../../kit/connection.js").Connection} Connection */
+/** @typedef {import("../../../kit/connection.js").Connection} Connection */
 /** @typedef {import("../stage.js").Stage} Stage */
 
 /** A cut comes after the match: in the data, behind the data, in the id, and before the last byte of the event. */
@@ -64,7 +64,7 @@ async function expire(stage) {
 /**
  * Calls `action` for the first chunk of each client that matches, and waits for all of them.
  * @param {Client[]} clients
- * @param {import("../../kit/connection.js").Direction} direction
+ * @param {import("../../../kit/connection.js").Direction} direction
  * @param {RegExp} pattern
  * @param {(connection: Connection, match: string) => void} action
  */

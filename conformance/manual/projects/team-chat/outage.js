@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 
-import { User } from "../../standalone/user.js";
+import { User } from "../../../server/standalone/user.js";
 import { call, logIn, newMessage, request } from "./site.js";
 
 /** @typedef {import("node:test").TestContext} TestContext */

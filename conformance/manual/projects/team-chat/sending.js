@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 
-import { Network } from "../../kit/network.js";
-import { holdPort } from "../../kit/port.js";
-import { checkSending } from "../../kit/sending.js";
-import { eventually } from "../../kit/wait.js";
+import { Network } from "../../../kit/network.js";
+import { holdPort } from "../../../kit/port.js";
+import { checkSending } from "../../../kit/sending.js";
+import { eventually } from "../../../kit/wait.js";
 import { call, logIn, newMessage, request, shell } from "./site.js";
 import { Tab } from "./tab.js";
 
@@ -277,7 +277,7 @@ async function outlastLogin(chat) {
   await page.close();
 }
 
-/** @param {Chat} chat @returns {import("../../kit/sending.js").Adapter} */
+/** @param {Chat} chat @returns {import("../../../kit/sending.js").Adapter} */
 function adapterFor({ url, django, nodes: [node], startNode, startDjango }) {
   return {
     open: (page, role) => enter(page, url, role === "sender" ? "ann" : "bob"),

@@ -5,9 +5,9 @@ import { randomUUID } from "node:crypto";
 import { appendFileSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-import { Broker } from "../../kit/brokers.js";
-import { holdPort } from "../../kit/port.js";
-import { variable } from "../../kit/program.js";
+import { Broker } from "../../../kit/brokers.js";
+import { holdPort } from "../../../kit/port.js";
+import { variable } from "../../../kit/program.js";
 import { makeClone, Reader } from "../reader.js";
 
 /** @typedef {Awaited<ReturnType<typeof setUp>>} Site */

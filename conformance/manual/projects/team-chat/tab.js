@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 
-import { FaultyProxy } from "../../kit/proxy.js";
+import { FaultyProxy } from "../../../kit/proxy.js";
 
 /** @typedef {{ topic: string, event: string, payload: any }} Message */
 /** @typedef {{ user: string, node: { port: number }, isPolling?: boolean }} Visit */

@@ -6,11 +6,11 @@ import { after, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
-import { launchChromium } from "../../kit/chromium.js";
-import { holdPort } from "../../kit/port.js";
-import { checkField, checkUserText } from "../../kit/text.js";
-import { eventually, PATIENCE } from "../../kit/wait.js";
-import { User } from "../../standalone/user.js";
+import { launchChromium } from "../../../kit/chromium.js";
+import { holdPort } from "../../../kit/port.js";
+import { checkField, checkUserText } from "../../../kit/text.js";
+import { eventually, PATIENCE } from "../../../kit/wait.js";
+import { User } from "../../../server/standalone/user.js";
 import { listenInEachWay } from "./listener.js";
 import { outlastHang, outlastStop } from "./outage.js";
 import { checkSendingInChat } from "./sending.js";
@@ -21,7 +21,7 @@ import { Tab } from "./tab.js";
 /** @typedef {import("./site.js").Site} Site */
 /** @typedef {Awaited<ReturnType<typeof openChat>>} Chat */
 
-const RUFF = fileURLToPath(new URL("../../../xtask/lints/.venv/bin/ruff", import.meta.url));
+const RUFF = fileURLToPath(new URL("../../../../xtask/lints/.venv/bin/ruff", import.meta.url));
 const LEAVE_DAY = "DELETE FROM auth_user_groups WHERE group_id = 4";
 const REVOKED = /revoked for this topic/;
 

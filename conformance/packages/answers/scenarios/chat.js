@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 
-import { eventually, limit } from "../../kit/wait.js";
+import { eventually, limit } from "../../../kit/wait.js";
 import { Model } from "./model.js";
 import { Tab, textOf, toolsOf } from "./tab.js";
 

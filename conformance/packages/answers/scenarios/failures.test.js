@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { eventually } from "../../kit/wait.js";
+import { eventually } from "../../../kit/wait.js";
 import { assertGrows, Chat, OK, STOPPED } from "./chat.js";
 import { Site, STACKS, Wingbeat } from "./site.js";
 import { textOf, toolsOf } from "./tab.js";

@@ -2,4 +2,4 @@
 
 export { storedChat } from "wingbeat/ai-sdk/backend";
 export { AnswerFailed } from "wingbeat/backend";
-export { FakeApi } from "../../../js/backend/testing.js";
+export { FakeApi } from "../../../../js/backend/testing.js";

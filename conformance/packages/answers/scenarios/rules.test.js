@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { isApprovedResult, openingChunks, publicChunk, reasonOf } from "../../../js/ai-sdk/chunks.js";
-import { BadRequest, parseAsk, parseStop } from "../../../js/ai-sdk/request.js";
-import { accept, changesOf, close, expire, record } from "../../../js/ai-sdk/turns.js";
+import { isApprovedResult, openingChunks, publicChunk, reasonOf } from "../../../../js/ai-sdk/chunks.js";
+import { BadRequest, parseAsk, parseStop } from "../../../../js/ai-sdk/request.js";
+import { accept, changesOf, close, expire, record } from "../../../../js/ai-sdk/turns.js";
 import table from "./rules.json" with { type: "json" };
 import { bundle } from "./sdks.js";
 
-const { fold } = await import(await bundle("../../../js/ai-sdk/fold.js", "latest"));
+const { fold } = await import(await bundle("../../../../js/ai-sdk/fold.js", "latest"));
 const { now, next, ...sections } = table;
 
 const refusal = (text) => (error) => error instanceof BadRequest && error.message.includes(text);

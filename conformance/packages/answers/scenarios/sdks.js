@@ -6,8 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { build } from "rolldown";
 
-const SOURCES = join(import.meta.dirname, "../../../js");
-const MODULES = join(import.meta.dirname, "../../node_modules");
+const SOURCES = join(import.meta.dirname, "../../../../js");
+const MODULES = join(import.meta.dirname, "../../../node_modules");
 const REACT_18 = join(import.meta.dirname, "../../package/react18/node_modules");
 
 const ENTRIES = {

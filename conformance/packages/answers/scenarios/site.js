@@ -6,10 +6,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 
-import { Broker } from "../../kit/brokers.js";
-import { holdAddress } from "../../kit/port.js";
-import { Program, variable } from "../../kit/program.js";
-import { Node } from "../../nodes/cluster.js";
+import { Broker } from "../../../kit/brokers.js";
+import { holdAddress } from "../../../kit/port.js";
+import { Program, variable } from "../../../kit/program.js";
+import { Node } from "../../../cluster/nodes/cluster.js";
 import { serveModels } from "./model.js";
 import { bundle } from "./sdks.js";
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
-import { eventually } from "../../kit/wait.js";
+import { eventually } from "../../../kit/wait.js";
 import { bundle, SDKS } from "./sdks.js";
 
 const QUESTION = { seen: null, message: { id: "q", role: "user", parts: [{ type: "text", text: "Why?" }] } };

@@ -2,13 +2,13 @@
 
 import { JSDOM } from "jsdom";
 
-import { signToken } from "../../../js/backend-node.js";
-import { FaultyProxy } from "../../kit/proxy.js";
-import { eventually } from "../../kit/wait.js";
+import { signToken } from "../../../../js/backend-node.js";
+import { FaultyProxy } from "../../../kit/proxy.js";
+import { eventually } from "../../../kit/wait.js";
 import { bundle } from "./sdks.js";
 import { SECRET } from "./site.js";
 
-/** @import { Program } from "../../kit/program.js" */
+/** @import { Program } from "../../../kit/program.js" */
 /** @import { Site } from "./site.js" */
 
 /**

@@ -6,8 +6,8 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { test } from "node:test";
 
-import { signToken } from "../../../js/backend-node.js";
-import { eventually } from "../../kit/wait.js";
+import { signToken } from "../../../../js/backend-node.js";
+import { eventually } from "../../../kit/wait.js";
 import { assertGrows, Chat, holdPosts, OK, STOPPED } from "./chat.js";
 import { SECRET, Site, STACKS, Wingbeat } from "./site.js";
 import { toolsOf } from "./tab.js";

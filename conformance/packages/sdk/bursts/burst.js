@@ -1,6 +1,6 @@
 // Revokes 250 users and broadcasts 10,000 messages, all at once, with default options. The arguments are a URL and a key.
 
-import { Api } from "../../../js/backend-node.js";
+import { Api } from "../../../../js/backend-node.js";
 
 const [url = "", key = ""] = process.argv.slice(2);
 const api = new Api(url, key);

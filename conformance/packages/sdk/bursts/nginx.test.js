@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 
-import { Program } from "../../kit/program.js";
-import { limit } from "../../kit/wait.js";
-import { startBalancingNginx } from "../../proxies/programs.js";
-import { API_KEY, api, serve, sign } from "../../standalone/server.js";
-import { User } from "../../standalone/user.js";
+import { Program } from "../../../kit/program.js";
+import { limit } from "../../../kit/wait.js";
+import { startBalancingNginx } from "../../../server/proxies/programs.js";
+import { API_KEY, api, serve, sign } from "../../../server/standalone/server.js";
+import { User } from "../../../server/standalone/user.js";
 import { PYTHON } from "../packages.js";
 
 /** @param {string} path */

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { FaultyProxy } from "../../kit/proxy.js";
+import { FaultyProxy } from "../../../kit/proxy.js";
 import { broadcasts } from "../cases/concurrency.js";
 import { slowly } from "../gateway.js";
 import { PACKAGES } from "../packages.js";

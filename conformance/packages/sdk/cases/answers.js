@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 
-import { eventually } from "../../kit/wait.js";
+import { eventually } from "../../../kit/wait.js";
 
 export const OK = { end: "ok", reason: null };
 export const STOPPED = { end: "stopped", reason: "user" };

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 
-import { holdAddress } from "../../kit/port.js";
-import { API_KEY, now, SECRET } from "../../standalone/server.js";
+import { holdAddress } from "../../../kit/port.js";
+import { API_KEY, now, SECRET } from "../../../server/standalone/server.js";
 import { special } from "../driver.js";
 import { page } from "../gateway.js";
 import { grants } from "./tokens.js";

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 
-import { eventually } from "../../kit/wait.js";
-import { serve, sign, startBackend } from "../../standalone/server.js";
+import { eventually } from "../../../kit/wait.js";
+import { serve, sign, startBackend } from "../../../server/standalone/server.js";
 import { special } from "../driver.js";
 import { forward, Gateway, page, refuse } from "../gateway.js";
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 
-import { call as callDirectly } from "../../standalone/server.js";
+import { call as callDirectly } from "../../../server/standalone/server.js";
 import { special } from "../driver.js";
 
 /** @typedef {[name: string, ...args: any[]]} Call */

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 
-import { FaultyProxy } from "../../kit/proxy.js";
+import { FaultyProxy } from "../../../kit/proxy.js";
 import { forward } from "../gateway.js";
 
 /** @typedef {import("../scene.js").Cases} Cases */

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 
-import { eventually } from "../../kit/wait.js";
+import { eventually } from "../../../kit/wait.js";
 import { forward, hang, page, slowly } from "../gateway.js";
 
 const TIMEOUT_MS = 4000;

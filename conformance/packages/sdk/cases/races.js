@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 
-import { Broker } from "../../kit/brokers.js";
-import { holdAddress } from "../../kit/port.js";
-import { eventually } from "../../kit/wait.js";
-import { api as callDirectly, serve } from "../../standalone/server.js";
+import { Broker } from "../../../kit/brokers.js";
+import { holdAddress } from "../../../kit/port.js";
+import { eventually } from "../../../kit/wait.js";
+import { api as callDirectly, serve } from "../../../server/standalone/server.js";
 import { forward, hang, page, refuse, slowly } from "../gateway.js";
 import { begin, complete, FUTURE_ID, OK, RECORD, REPLACED, STOPPED, SUPERSEDED } from "./answers.js";
 import { assertNeedless, untilCheckIsInTime, winner } from "./answers.js";

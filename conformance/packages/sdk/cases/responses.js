@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 
-import { eventually } from "../../kit/wait.js";
+import { eventually } from "../../../kit/wait.js";
 import { special } from "../driver.js";
 import { forward, hang, page } from "../gateway.js";
 import { CANCELLED, complete, FUTURE_ID, OK, RECORD, STOPPED, SUPERSEDED, winner } from "./answers.js";

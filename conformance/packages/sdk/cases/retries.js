@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 
-import { holdPort } from "../../kit/port.js";
-import { FaultyProxy } from "../../kit/proxy.js";
-import { eventually } from "../../kit/wait.js";
-import { launch, serve } from "../../standalone/server.js";
+import { holdPort } from "../../../kit/port.js";
+import { FaultyProxy } from "../../../kit/proxy.js";
+import { eventually } from "../../../kit/wait.js";
+import { launch, serve } from "../../../server/standalone/server.js";
 import { afterDelivery, Gateway, hang, page, refuse } from "../gateway.js";
 
 /** @typedef {import("../scene.js").Cases} Cases */

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 
-import { FaultyProxy } from "../../kit/proxy.js";
+import { FaultyProxy } from "../../../kit/proxy.js";
 import { special } from "../driver.js";
 import { afterDelivery, forward, page, refuse } from "../gateway.js";
 
-/** @typedef {import("../../standalone/user.js").User} User */
+/** @typedef {import("../../../server/standalone/user.js").User} User */
 
 const MAX_PIECE_BYTES = 32 * 1024;
 

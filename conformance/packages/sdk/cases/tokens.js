@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 
-import { now, SECRET, serve } from "../../standalone/server.js";
+import { now, SECRET, serve } from "../../../server/standalone/server.js";
 import { special } from "../driver.js";
 
 /** @param {string} token */

@@ -8,9 +8,9 @@ import { createInterface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
 import { inspect } from "node:util";
 
-import * as web from "../../../js/backend.js";
-import { FakeApi } from "../../../js/backend/testing.js";
-import * as node from "../../../js/backend-node.js";
+import * as web from "../../../../js/backend.js";
+import { FakeApi } from "../../../../js/backend/testing.js";
+import * as node from "../../../../js/backend-node.js";
 
 const { AnswerFailed, Api, signToken, WingbeatError } = process.execArgv.includes("--conditions=workerd") ? web : node;
 

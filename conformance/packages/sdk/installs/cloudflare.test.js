@@ -8,9 +8,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { Program } from "../../kit/program.js";
-import { eventually, limit } from "../../kit/wait.js";
-import { api, API_KEY, serve } from "../../standalone/server.js";
+import { Program } from "../../../kit/program.js";
+import { eventually, limit } from "../../../kit/wait.js";
+import { api, API_KEY, serve } from "../../../server/standalone/server.js";
 
 const WORKERD = createRequire(import.meta.url)("workerd").default;
 
@@ -34,7 +34,7 @@ export default {
 async function startWorker(t, server, { entry, date }) {
   const folder = await mkdtemp(join(tmpdir(), "wingbeat-workerd-"));
   t.after(() => rm(folder, { recursive: true }));
-  await cp(new URL("../../../js", import.meta.url), folder, { recursive: true });
+  await cp(new URL("../../../../js", import.meta.url), folder, { recursive: true });
   await writeFile(join(folder, "worker.js"), worker(entry));
   const sources = (await readdir(folder, { recursive: true })).filter((name) => name.endsWith(".js"));
   const modules = [...new Set(["worker.js", ...sources])].map((name) => `(name = "${name}", esModule = embed "${name}")`);

@@ -9,16 +9,16 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
-import { chromiumForFile } from "../../kit/chromium.js";
-import { Program } from "../../kit/program.js";
-import { limit } from "../../kit/wait.js";
+import { chromiumForFile } from "../../../kit/chromium.js";
+import { Program } from "../../../kit/program.js";
+import { limit } from "../../../kit/wait.js";
 import { installTarball } from "../../package/application.js";
-import { API_KEY, SECRET, serve } from "../../standalone/server.js";
+import { API_KEY, SECRET, serve } from "../../../server/standalone/server.js";
 import { OFFLINE, RUNTIMES } from "./runtimes.js";
 
 const beside = (path) => fileURLToPath(new URL(path, import.meta.url));
 const run = promisify(execFile);
-const ROOT = beside("../../..");
+const ROOT = beside("../../../..");
 const browser = await chromiumForFile();
 
 // Each backend prints a token, and broadcasts when its input ends.
@@ -144,7 +144,7 @@ test("npm installs the tarball", limit, async (t) => {
   };
   for (const [name, command] of Object.entries(commands)) await t.test(name, (t) => notifyPage(t, command, cwd));
 
-  const compiler = beside("../../node_modules/.bin/tsc");
+  const compiler = beside("../../../node_modules/.bin/tsc");
   const options = ["--noEmit", "--strict", "--target", "es2022", "--skipLibCheck", "false"];
   const tsc = (args) => run(compiler, [...options, ...args], { cwd }).catch(({ stdout }) => assert.fail(stdout));
   await t.test("with types", async () => {
@@ -153,7 +153,7 @@ test("npm installs the tarball", limit, async (t) => {
     await tsc(["--types", "", "--module", "esnext", "--moduleResolution", "bundler", "app.mts"]);
   });
   await t.test("with types that need no DOM", async () => {
-    const node = ["--lib", "esnext", "--types", "node", "--typeRoots", beside("../../node_modules/@types")];
+    const node = ["--lib", "esnext", "--types", "node", "--typeRoots", beside("../../../node_modules/@types")];
     await tsc([...node, "--allowJs", "--checkJs", "--module", "nodenext", "backend.mjs"]);
   });
 });

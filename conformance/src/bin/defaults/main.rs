@@ -1,5 +1,5 @@
-//! Our servers and our Rust clients, all with default options. `conformance/defaults/defaults.test.js` tests each
-//! client with each server.
+//! Our servers and our Rust clients, all with default options. `conformance/server/defaults/defaults.test.js` tests
+//! each client with each server.
 
 mod channel_clients;
 mod plan;

@@ -1,5 +1,5 @@
-//! A server or a client of ours, with default options, for `conformance/links/links.py`. Each prints the messages that
-//! it receives, and exits when its first connection has ended.
+//! A server or a client of ours, with default options, for `conformance/server/links/links.py`. Each prints the
+//! messages that it receives, and exits when its first connection has ended.
 
 mod clients;
 mod feed;

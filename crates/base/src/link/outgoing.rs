@@ -4,8 +4,8 @@
 //! would hold each small write back until the peer has acknowledged the previous one: for up to a round trip.
 //!
 //! Two libraries open their own sockets, and turn the algorithm off, too. `tokio-postgres` gets [`BROKER_KEEPALIVE`].
-//! `async-nats` has no option for keepalive, and sends pings instead. `conformance/links/brokers.py` checks all three
-//! brokers.
+//! `async-nats` has no option for keepalive, and sends pings instead. `conformance/server/links/brokers.py` checks all
+//! three brokers.
 
 use core::net::SocketAddr;
 use core::time::Duration;

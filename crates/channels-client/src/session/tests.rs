@@ -1,6 +1,6 @@
 //! Tests the session as a client whose server, network and clock are played by the test. The expected lines are its
 //! actions in order: `> 1 2 room:1 say {}` is a message with join ref 1 and ref 2. Each row of
-//! `conformance/rows/clients.tsv` needs a test with its id in the name, such as `cl_j5`.
+//! `conformance/protocols/rows/clients.tsv` needs a test with its id in the name, such as `cl_j5`.
 
 mod history;
 mod simulation;

@@ -72,7 +72,7 @@ pub(super) struct ActiveJoin {
 
 /// The ref that identifies a join. If the client sent no `join_ref`, Phoenix uses the join's `ref` instead in the
 /// channel's messages. But it uses null when it compares refs, and when it closes the channel (see
-/// `conformance/transcripts/join_ref_forms_v2.json`).
+/// `conformance/protocols/transcripts/join_ref_forms_v2.json`).
 #[derive(Clone)]
 pub(super) struct JoinRef {
     stamp: RefBuf,

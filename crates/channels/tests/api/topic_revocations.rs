@@ -1,4 +1,4 @@
-//! Tests revocations for one topic at moments that `conformance/standalone` cannot choose.
+//! Tests revocations for one topic at moments that `conformance/server/standalone` cannot choose.
 
 use std::time::Duration;
 

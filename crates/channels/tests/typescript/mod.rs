@@ -1,5 +1,5 @@
-//! Generated TypeScript, and the kit's check against the same types. `conformance/package` gives `channels.ts` and
-//! `values.json` of this folder to `tsc`, which must accept and refuse the same values as the kit does here.
+//! Generated TypeScript, and the kit's check against the same types. `conformance/packages/package` gives `channels.ts`
+//! and `values.json` of this folder to `tsc`, which must accept and refuse the same values as the kit does here.
 
 mod app;
 

@@ -1,5 +1,5 @@
 //! Cookies of a `Connection`: which requests get them, and in which order. A test named `cl_gn19_…` covers row GN19 of
-//! `conformance/rows`: `cargo xtask spec` looks for this name.
+//! `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
 //! The life cycle of a `Connection`: opening, losing and closing connections, and the events for each. A test named
-//! `cl_gn1_…` covers row GN1 of `conformance/rows`: `cargo xtask spec` looks for this name.
+//! `cl_gn1_…` covers row GN1 of `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Tests of `Connection`. A test named `cl_gn7_…` covers row GN7 of `conformance/rows`: `cargo xtask spec` looks for
-//! this name.
+//! Tests of `Connection`. A test named `cl_gn7_…` covers row GN7 of `conformance/protocols/rows`: `cargo xtask spec`
+//! looks for this name.
 
 mod authorities;
 mod cookies;

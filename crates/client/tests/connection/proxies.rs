@@ -1,5 +1,5 @@
 //! `Connection` through HTTP and SOCKS proxies, with and without TLS. A test named `cl_gn47_…` covers row GN47 of
-//! `conformance/rows`: `cargo xtask spec` looks for this name.
+//! `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use http::Request;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};

@@ -1,5 +1,5 @@
 //! Requests of a `Connection`: responses, limits, timeouts and errors. A test named `cl_gn23_…` covers row GN23 of
-//! `conformance/rows`: `cargo xtask spec` looks for this name.
+//! `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! Delays and limits of reconnecting. The clock is paused, so it advances only when all tasks wait, and delays can be
-//! measured exactly. A test named `cl_gn6_…` covers row GN6 of `conformance/rows`: `cargo xtask spec` looks for this
-//! name.
+//! measured exactly. A test named `cl_gn6_…` covers row GN6 of `conformance/protocols/rows`: `cargo xtask spec` looks
+//! for this name.
 
 use std::time::Duration;
 

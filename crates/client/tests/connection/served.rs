@@ -1,5 +1,5 @@
 //! `Connection` against the Wingbeat server: TLS, ALPN, and several WebSockets on one connection. A test named
-//! `cl_gn15_…` covers row GN15 of `conformance/rows`: `cargo xtask spec` looks for this name.
+//! `cl_gn15_…` covers row GN15 of `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use wingbeat_client::connection::{Connection, ConnectionOptions, ConnectionStatus, Event, Protocol, Retry, State};
 use wingbeat_client::{

@@ -1,5 +1,6 @@
 //! WebSockets of a `Connection`, over HTTP/1.1 and HTTP/2: opening, refusal, reopening, and what happens to other
-//! requests. A test named `cl_gn32_…` covers row GN32 of `conformance/rows`: `cargo xtask spec` looks for this name.
+//! requests. A test named `cl_gn32_…` covers row GN32 of `conformance/protocols/rows`: `cargo xtask spec` looks for
+//! this name.
 
 use bytes::Bytes;
 use http::Request;

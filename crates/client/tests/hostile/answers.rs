@@ -1,6 +1,6 @@
 //! Invalid answers to the opening handshake, and answers that accept something the client did not offer. Each is sent
-//! at once, and byte by byte. A test named `cl_wx29_…` covers row WX29 of `conformance/rows`: `cargo xtask spec` looks
-//! for this name.
+//! at once, and byte by byte. A test named `cl_wx29_…` covers row WX29 of `conformance/protocols/rows`:
+//! `cargo xtask spec` looks for this name.
 
 use std::time::Duration;
 

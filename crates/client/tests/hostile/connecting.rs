@@ -1,5 +1,5 @@
 //! Connecting: addresses and proxies that do not answer, proxies that refuse, and the handshake timeout. A test named
-//! `ws_u6_…` covers row U6 of `conformance/rows`: `cargo xtask spec` looks for this name.
+//! `ws_u6_…` covers row U6 of `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! A valid connection that breaks off at each byte in turn: by FIN, by reset or by silence, directly and through a
-//! proxy with TLS. A test named `cl_wx16_…` covers row WX16 of `conformance/rows`: `cargo xtask spec` looks for this
-//! name.
+//! proxy with TLS. A test named `cl_wx16_…` covers row WX16 of `conformance/protocols/rows`: `cargo xtask spec` looks
+//! for this name.
 
 use std::io::{self, ErrorKind};
 use std::pin::Pin;

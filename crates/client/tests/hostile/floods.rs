@@ -1,5 +1,6 @@
 //! Servers that send without end or read nothing. The client must stop reading, limit its memory, and keep its
-//! deadlines. A test named `cl_wx34_…` covers row WX34 of `conformance/rows`: `cargo xtask spec` looks for this name.
+//! deadlines. A test named `cl_wx34_…` covers row WX34 of `conformance/protocols/rows`: `cargo xtask spec` looks for
+//! this name.
 
 use std::io;
 use std::pin::Pin;

@@ -1,5 +1,6 @@
 //! Frames that violate the protocol or a limit. The client sends the right close code and ignores everything after the
-//! frame. A test named `cl_wx27_…` covers row WX27 of `conformance/rows`: `cargo xtask spec` looks for this name.
+//! frame. A test named `cl_wx27_…` covers row WX27 of `conformance/protocols/rows`: `cargo xtask spec` looks for this
+//! name.
 
 use std::io::Write as _;
 

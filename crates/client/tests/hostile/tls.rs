@@ -1,5 +1,5 @@
 //! Which certificates a client accepts, and what it sends in its TLS handshake. A test named `ws_u7_…` covers row U7 of
-//! `conformance/rows`: `cargo xtask spec` looks for this name.
+//! `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
 use std::sync::Arc;
 

@@ -1,7 +1,8 @@
 //! Decoding messages: every payload gets a description, and none causes a panic. Damaged [`EXAMPLES`] reach parts of
 //! the decoders that random bytes do not, so each protocol needs an example.
 //!
-//! A test called `cl_in12_..` covers row IN12 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+//! A test called `cl_in12_..` covers row IN12 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it
+//! by name.
 
 use crate::decode::{
     Decoded, Encoding, MAX_DECODED_BYTES, MAX_SUMMARY_BYTES, MAX_TOGETHER, Protocol, View, changes, decode,

@@ -1,6 +1,7 @@
 //! Latencies and statistics, computed from the timestamps of frames. The tests set the timestamps, so none waits.
 //!
-//! A test called `cl_in11_..` covers row IN11 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+//! A test called `cl_in11_..` covers row IN11 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it
+//! by name.
 
 use std::time::Duration;
 

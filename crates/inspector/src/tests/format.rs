@@ -1,7 +1,8 @@
 //! File formats: writing and reading gives the same recording, and invalid files cause errors, not panics. Users keep
 //! such files, so a line that a test expects must not change.
 //!
-//! A test called `cl_in10_..` covers row IN10 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+//! A test called `cl_in10_..` covers row IN10 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it
+//! by name.
 
 use crate::tests::read_entries;
 use crate::{

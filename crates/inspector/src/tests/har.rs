@@ -1,6 +1,7 @@
 //! HAR files: the fields that are written, and files in the forms of Chromium, mitmproxy and Insomnia.
 //!
-//! A test called `cl_har4_..` covers row HAR4 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+//! A test called `cl_har4_..` covers row HAR4 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it
+//! by name.
 
 use crate::tests::read_entries;
 use crate::{

@@ -1,6 +1,7 @@
 //! The filter language: which frames match, errors for invalid filters, and converting filters back to text.
 //!
-//! A test called `cl_in7_..` covers row IN7 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+//! A test called `cl_in7_..` covers row IN7 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it by
+//! name.
 
 use std::{
     cell::{Cell, LazyCell},

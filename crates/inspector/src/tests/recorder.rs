@@ -1,6 +1,7 @@
 //! The recorder: frames, messages, limits, masked secrets and protocol violations.
 //!
-//! A test called `cl_in9_..` covers row IN9 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+//! A test called `cl_in9_..` covers row IN9 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it by
+//! name.
 
 use crate::format;
 use crate::record::{Connection, Entry, Frame, Handshake, Side, Timestamp};

@@ -1,6 +1,7 @@
 //! Replaying recorded sessions against servers, and comparing the results.
 //!
-//! A test called `cl_in13_..` covers row IN13 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+//! A test called `cl_in13_..` covers row IN13 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it
+//! by name.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -1,6 +1,7 @@
 //! The tap: a recorder inside a Wingbeat server. It must record the same as a proxy in front of the server.
 //!
-//! A test called `cl_in1_..` covers row IN1 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+//! A test called `cl_in1_..` covers row IN1 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it by
+//! name.
 
 use std::sync::Arc;
 

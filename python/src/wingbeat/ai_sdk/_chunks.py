@@ -1,6 +1,6 @@
 """The rules for an answer's chunks. This file does no IO.
 
-The npm package has the same rules. Both must pass conformance/answers/scenarios/rules.json.
+The npm package has the same rules. Both must pass conformance/packages/answers/scenarios/rules.json.
 """
 
 from wingbeat.ai_sdk._message import Message, UIChunk, is_approved

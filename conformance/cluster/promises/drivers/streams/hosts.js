@@ -3,8 +3,8 @@
 import { join } from "node:path";
 import { build } from "rolldown";
 
-import { Program } from "../../../kit/program.js";
-import { nodeRecipe, recipe } from "../../../kit/recipes.js";
+import { Program } from "../../../../kit/program.js";
+import { nodeRecipe, recipe } from "../../../../kit/recipes.js";
 import { moduleFrom, moduleOf, newPage } from "../page.js";
 import { startRunner } from "./runner.js";
 
@@ -56,7 +56,7 @@ export const nodeHost = new Host((onNotices) =>
 );
 
 export const pythonHost = new Host(async (onNotices) => {
-  const python = join(import.meta.dirname, "../../../sse/.venv/bin/python");
+  const python = join(import.meta.dirname, "../../../../server/sse/.venv/bin/python");
   const recipes = JSON.stringify({ "httpx-sse": recipe("httpx-sse"), requests: recipe("requests") });
   const { child } = new Program([python, join(import.meta.dirname, "runner.py"), recipes]).on("stdout", onNotices);
   return (order) => child.stdin.write(`${JSON.stringify(order)}\n`);

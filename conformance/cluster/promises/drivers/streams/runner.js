@@ -1,6 +1,6 @@
 // Runs the streams of JavaScript libraries, in a page or in Node. `runner.py` does the same for Python.
 
-/** @typedef {import("../../../../js/wingbeat.js").StreamEvent} StreamEvent */
+/** @typedef {import("../../../../../js/wingbeat.js").StreamEvent} StreamEvent */
 
 /**
  * @typedef {{ type: "open", id: number, library: string, url: string, lifetime: number }

@@ -1,7 +1,7 @@
 //! The rule for the state of a topic's answer: the highest answer wins, and within it the highest attempt. The order of
 //! arrival cannot decide, because the first piece of a replaced attempt can come last. A complete answer is final,
-//! because a queue may deliver its job again. Pages apply the same rule, and `conformance/sdk/answer-states.json` has
-//! the cases for both.
+//! because a queue may deliver its job again. Pages apply the same rule, and
+//! `conformance/packages/sdk/answer-states.json` has the cases for both.
 
 use std::time::Duration;
 

@@ -7,7 +7,7 @@ use super::*;
 
 fn table(list: &str) -> Vec<Value> {
     let table: Value =
-        serde_json::from_str(include_str!("../../../../../conformance/sdk/answer-states.json")).expect("JSON");
+        serde_json::from_str(include_str!("../../../../../conformance/packages/sdk/answer-states.json")).expect("JSON");
     table[list].as_array().expect("a list").clone()
 }
 

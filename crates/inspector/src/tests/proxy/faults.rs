@@ -1,6 +1,7 @@
 //! Fault rules on live connections: the proxy must do what the rules decide. `src/faults/tests.rs` tests the rules.
 //!
-//! A test called `cl_in15_..` covers row IN15 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+//! A test called `cl_in15_..` covers row IN15 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it
+//! by name.
 
 use std::time::Duration;
 

@@ -1,6 +1,7 @@
 //! Recorded handshakes, most of them failed ones: what the client receives, and what the recording shows.
 //!
-//! A test called `cl_in4_..` covers row IN4 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+//! A test called `cl_in4_..` covers row IN4 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it by
+//! name.
 
 use http::{HeaderName, HeaderValue};
 use tokio::io::AsyncWriteExt as _;

@@ -1,6 +1,7 @@
 //! The proxy forwards bytes unchanged, also invalid frames, and records them as they were.
 //!
-//! A test called `ws_f19_..` covers row F19 of `conformance/rows/websocket.tsv`; `cargo xtask spec` finds it by name.
+//! A test called `ws_f19_..` covers row F19 of `conformance/protocols/rows/websocket.tsv`; `cargo xtask spec` finds it
+//! by name.
 
 use crate::proxy::{Proxy, ProxyOptions};
 use crate::record::Side;

@@ -1,6 +1,7 @@
 //! Sending messages on live connections and closing them, as the inspector does.
 //!
-//! A test called `cl_in14_..` covers row IN14 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+//! A test called `cl_in14_..` covers row IN14 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it
+//! by name.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
 //! Plain HTTP requests through the proxy, and requests that it rejects. The proxy must not connect to anything but its
 //! target, whatever a request says.
 //!
-//! A test called `ws_sec1_..` covers row SEC1 of `conformance/rows/websocket.tsv`; `cargo xtask spec` finds it by name.
+//! A test called `ws_sec1_..` covers row SEC1 of `conformance/protocols/rows/websocket.tsv`; `cargo xtask spec` finds
+//! it by name.
 
 use std::io::ErrorKind;
 

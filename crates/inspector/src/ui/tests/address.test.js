@@ -1,5 +1,5 @@
 // Tests how the view is written to the URL and read again. Node has no `location`, so `address.js` must not use it
-// while it loads. A test called `cl_in7_..` covers row IN7 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds
+// while it loads. A test called `cl_in7_..` covers row IN7 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds
 // it by name.
 
 import assert from "node:assert/strict";

@@ -1,5 +1,5 @@
 // Tests the texts in each column of the list: one string per line, with `|` between the columns. A test called
-// `cl_in2_..` covers row IN2 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+// `cl_in2_..` covers row IN2 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it by name.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

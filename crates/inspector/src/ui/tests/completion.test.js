@@ -1,5 +1,5 @@
 // Tests the suggestions for filters, and which words look like unknown keys. In the examples, `|` is the cursor. A test
-// called `cl_in7_..` covers row IN7 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+// called `cl_in7_..` covers row IN7 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it by name.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,5 +1,5 @@
 // Tests the layout of a frame header: each bit has its place in a row, as in RFC 6455 §5.2. A test called `cl_in2_..`
-// covers row IN2 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+// covers row IN2 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it by name.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,6 +1,6 @@
 // Tests how rows are requested: one request at a time, none while paused, and no row of an earlier filter is shown. The
 // test plays the server and decides when it answers. A test called `cl_in9_..` covers row IN9 of
-// `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+// `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it by name.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,5 +1,5 @@
 // Tests how numbers, sizes and times are written, the shapes in charts, and which lines of a list are visible. A test
-// called `cl_in17_..` covers row IN17 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+// called `cl_in17_..` covers row IN17 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it by name.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

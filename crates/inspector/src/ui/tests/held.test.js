@@ -1,5 +1,5 @@
 // Tests which text is sent for a held message after it was shown or edited in a textarea. A test called `cl_in15_..`
-// covers row IN15 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+// covers row IN15 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it by name.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,5 +1,5 @@
 // Tests dumps of bytes, reading of typed digits, and base64. A test called `cl_in8_..` covers row IN8 of
-// `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+// `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it by name.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,5 +1,5 @@
 // Tests that JSON stays as it was written, such as long numbers, the order of fields and duplicates. A test called
-// `cl_in8_..` covers row IN8 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+// `cl_in8_..` covers row IN8 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it by name.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,5 +1,5 @@
 // Tests which lines the list shows: fragments below their message, hidden heartbeats, and the limit for old lines. A
-// test called `cl_in3_..` covers row IN3 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+// test called `cl_in3_..` covers row IN3 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it by name.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,5 +1,5 @@
 // Tests the requests for sending messages, and that a recorded message can be sent again unchanged. A test called
-// `cl_in14_..` covers row IN14 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
+// `cl_in14_..` covers row IN14 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it by name.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,5 +1,5 @@
 // Tests how connections are described and found in the list of sockets. Node has no page, so `sockets.js` must not use
-// one while it loads. A test called `cl_in2_..` covers row IN2 of `conformance/rows/clients.tsv`; `cargo xtask spec`
+// one while it loads. A test called `cl_in2_..` covers row IN2 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec`
 // finds it by name.
 
 import assert from "node:assert/strict";
