@@ -5,6 +5,7 @@ mod autobahn;
 mod bench;
 mod book;
 mod brokers;
+mod changed;
 mod client_types;
 mod conformance;
 mod dependencies;
@@ -72,7 +73,12 @@ enum Command {
         /// Check the latest change: format, lints, documents, and its packages' fast tests.
         #[arg(long, conflicts_with = "all")]
         quick: bool,
-        /// Print the names of the steps, and exit.
+        /// Run the steps that test the files changed since this commit, or since the branch left main. Includes changes
+        /// that are not committed.
+        #[arg(long, value_name = "COMMIT", num_args = 0..=1, default_missing_value = "main")]
+        #[arg(conflicts_with_all = ["only", "ci", "rest", "quick", "list_jobs"])]
+        changed: Option<String>,
+        /// Print the names of the steps, and exit. With --changed, print only those that it would run.
         #[arg(long)]
         list: bool,
         /// Print the steps of the product and of --rest, in one line for each machine, and exit.
@@ -107,7 +113,7 @@ enum Command {
         /// The profile of our programs; `release` is that of `cargo install`.
         #[arg(long, default_value = workspace::PROFILE)]
         profile: String,
-        /// The benchmark and its arguments: answers, browser-clients, guard, nodes, packages, or one that
+        /// The benchmark and its arguments: answers, browser-clients, guard, nodes, operations, packages, or one that
         /// `cargo xtask bench help` lists.
         #[arg(value_name = "NAME", trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         arguments: Vec<String>,
@@ -149,6 +155,14 @@ fn main() -> ExitCode {
 fn run(command: Command) -> Result<bool, Failure> {
     let workspace = Workspace::find()?;
     match command {
+        Command::Test { changed: Some(commit), list, all, .. } => {
+            let names = changed::steps_since(&workspace, &commit)?;
+            if list {
+                println!("{}", names.join(" "));
+                return Ok(true);
+            }
+            suite::run(&if all { workspace.thorough() } else { workspace }, &StepSelection::Named(&names))
+        }
         Command::Test { list: true, .. } => suite::list().map(|()| true),
         Command::Test { list_jobs: true, .. } => suite::list_jobs().map(|()| true),
         Command::Test { only, quick: true, .. } => quick::run(&workspace.incremental(), &only),

@@ -12,6 +12,7 @@ use std::thread;
 
 use cargo_metadata::{Package, Target};
 
+use crate::changed::{files_since, git_paths};
 use crate::install::Missing;
 use crate::report::{Report, Verdict};
 use crate::steps::{STEPS, Step};
@@ -76,22 +77,17 @@ pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<bool, Failur
     if report.verdict("documents").is_some() {
         println!("left out: the Rust paths in documents");
     }
-    println!("left out: the steps {}\nrun `.ci/run` before the change lands", left_out.join(", "));
+    println!("left out: the steps {}\nrun `cargo xtask test --changed` before the change lands", left_out.join(", "));
     Ok(report.finish())
 }
 
 /// The files with changes that are not committed, or else the files of the last commit.
 fn changed_files(workspace: &Workspace) -> Result<Vec<String>, Failure> {
-    let git = |arguments: &[&str]| {
-        let output = workspace.output(workspace.command("git").args(arguments).arg("-z"))?;
-        Ok::<Vec<_>, Failure>(String::from_utf8_lossy(&output).split_terminator('\0').map(str::to_owned).collect())
-    };
-    let changed = git(&["diff", "--name-only", "--no-renames", "HEAD"])?;
-    let files = [changed, git(&["ls-files", "--others", "--exclude-standard"])?].concat();
+    let files = files_since(workspace, "HEAD")?;
     if !files.is_empty() {
         return Ok(files);
     }
-    git(&["show", "--first-parent", "--name-only", "--no-renames", "--format="])
+    git_paths(workspace, "show", &["--first-parent", "--name-only", "--no-renames", "--format="])
 }
 
 /// The packages that contain the files, those with the most files first. Markdown files do not count.

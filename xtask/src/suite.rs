@@ -90,7 +90,7 @@ pub(crate) fn run(workspace: &Workspace, selection: &StepSelection<'_>) -> Resul
     }
     let has_passed = report.finish();
     if has_passed && matches!(selection, StepSelection::Product) {
-        println!("Before a change lands, run `.ci/run`.");
+        println!("Before a change lands, run `cargo xtask test --changed`.");
     }
     Ok(has_passed)
 }
@@ -118,7 +118,7 @@ pub(crate) fn run_step(report: &Report, workspace: &Workspace, step: &'static St
 }
 
 impl StepSelection<'_> {
-    fn steps(&self, is_thorough: bool) -> Result<Vec<&'static Step>, Failure> {
+    pub(crate) fn steps(&self, is_thorough: bool) -> Result<Vec<&'static Step>, Failure> {
         let names: Vec<&str> = match self {
             Self::Named(names) => return names.iter().map(|name| Step::named(name)).collect(),
             Self::Product => PRODUCT.iter().copied().flat_map(names).chain(["install", "protocols", "build"]).collect(),

@@ -46,7 +46,9 @@ impl Project<'_> {
             ["xtask", "bench", "--profile", _, words @ ..] => {
                 return self.cargo(&[&["xtask", "bench"], words].concat());
             }
-            ["xtask", "bench", "answers" | "browser-clients" | "guard" | "nodes" | "packages", ..] => return Ok(None),
+            ["xtask", "bench", "answers" | "browser-clients" | "guard" | "nodes" | "operations" | "packages", ..] => {
+                return Ok(None);
+            }
             // The arguments belong to the program `bench`.
             ["xtask", "bench", words @ ..] if !words.is_empty() => return self.arguments("bench", words),
             ["xtask", words @ ..] => return self.arguments(XTASK, words),
