@@ -43,8 +43,8 @@ test("the client's own declarations need none of the DOM's types", () =>
   compile(["bot.main.ts"], "--module nodenext --lib es2022 --types node --skipLibCheck false"));
 
 test("each block that imports or exports is part of a program", () => {
-  // These run in `answers`, in `standalone/answers.test.js`, and in the tests with their names.
-  const elsewhere = ["ai-answers.md", "answer-protocol.md", "answer-tickets.md", "backend-packages.md", "send-queue.md", "server-tutorial.md"];
+  // These run in `answers`, and in the tests with their names.
+  const elsewhere = ["ai-answers.md", "answer-tickets.md", "backend-packages.md", "send-queue.md", "server-tutorial.md"];
   const lines = new Set([...Object.values(FILES), ...PROGRAMS.map(({ code }) => code)].flatMap((code) => code.split("\n")));
   for (const page of readdirSync(GUIDE).filter((name) => name.endsWith(".md") && !elsewhere.includes(name))) {
     for (const { code } of blocksOf(page).filter(({ code }) => /^(import|export) /m.test(code))) {

@@ -17,7 +17,7 @@ import { User } from "./user.js";
 /** @typedef {import("node:test").TestContext} TestContext */
 /** @typedef {Awaited<ReturnType<typeof serve>>} Node */
 
-const PAGE = readFileSync(new URL("../../../docs/guide/answer-protocol.md", import.meta.url), "utf8");
+const PAGE = readFileSync(new URL("../../../docs/answer-protocol.md", import.meta.url), "utf8");
 const CODE = [...PAGE.matchAll(/^```js\n(.*?)^```$/gms)].map(([, code]) => code).join("\n");
 const FLAGS = "--allow answer:{sub}:* --history answer:*";
 const TOPIC = "answer:7:chat";

@@ -1,5 +1,5 @@
 //! Builds the URL of a connection: the socket's URL, a path segment for the transport, the query params and the
-//! protocol version (`docs/guide/protocol.md`, "Connecting"). A long-poll URL must always have a query, because each
+//! protocol version (`docs/protocol.md`, "Connecting"). A long-poll URL must always have a query, because each
 //! request appends its own params with `&`. This file does no IO.
 
 use std::fmt::Write as _;

@@ -17,7 +17,7 @@ use crate::retry_after;
 use crate::state::ConnectionEnd;
 use crate::system::{BoxFuture, Instant, WebSocket};
 
-/// The prefix of the subprotocol that carries the auth token (`docs/guide/protocol.md`, "Connecting").
+/// The prefix of the subprotocol that carries the auth token (`docs/protocol.md`, "Connecting").
 const BEARER: &str = "base64url.bearer.phx.";
 
 pub(crate) enum Connection {

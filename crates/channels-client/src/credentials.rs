@@ -1,6 +1,6 @@
 //! The credentials of a socket: its params and its auth token. The client gets them from the application for each
 //! attempt to connect, and when the server asks for fresh ones because the login is about to expire
-//! (`docs/guide/protocol.md`).
+//! (`docs/protocol.md`).
 
 use serde_json::{Value, json};
 use wingbeat_phoenix::Payload;

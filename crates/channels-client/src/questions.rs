@@ -1,5 +1,5 @@
 //! A question is a request from the server (`phx_ask`) that the client must answer. This module runs the application's
-//! handlers that compute the answers (`docs/guide/protocol.md`, "Questions").
+//! handlers that compute the answers (`docs/protocol.md`, "Questions").
 
 use std::mem;
 use std::pin::Pin;

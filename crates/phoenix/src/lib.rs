@@ -1,6 +1,6 @@
 //! The Phoenix channels protocol without IO: it uses no sockets, clocks, tasks or locks.
 //!
-//! The protocol is described in `docs/guide/protocol.md` in the repository, which comments cite as `protocol.md`.
+//! The protocol is described in `docs/protocol.md` in the repository, which comments cite as `protocol.md`.
 //!
 //! - **A decoded [`Message`] borrows from the frame.** Its payload remains JSON text until the application parses it
 //!   into a type.

@@ -7,7 +7,7 @@ use super::{Fault, GUIDE, Project, fault};
 const MAX_WORDS: usize = 3_000;
 
 /// Pages on which readers look up one section. Each has `MAX_REFERENCE_WORDS` as its limit.
-const LONG_REFERENCES: [&str; 3] = ["environment.md", "protocol.md", "troubleshooting.md"];
+const LONG_REFERENCES: [&str; 2] = ["environment.md", "troubleshooting.md"];
 const MAX_REFERENCE_WORDS: usize = 5_000;
 
 const SUMMARY: &str = "docs/guide/SUMMARY.md";
@@ -71,7 +71,7 @@ mod tests {
             ("docs/guide/a.md", &*longest, None),
             ("docs/guide/a.md", &too_long, Some("1: expected at most 3000 words, found 3001")),
             ("ARCHITECTURE.md", &too_long, None),
-            ("docs/guide/protocol.md", &too_long, Some("1: expected a link to this page")),
+            ("docs/guide/environment.md", &too_long, Some("1: expected a link to this page")),
             ("docs/guide/b.md", "", Some("1: expected a link to this page")),
             ("docs/guide/a.md", "<a id=\"term\"></a>A [term](#term).", None),
             ("docs/guide/a.md", "```rust,no_run\n#[a]\n```\n```toml\n# comment\n```", None),

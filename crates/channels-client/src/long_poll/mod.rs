@@ -1,4 +1,4 @@
-//! The long-poll transport, for networks that block WebSockets (`docs/guide/protocol.md`). One HTTP
+//! The long-poll transport, for networks that block WebSockets (`docs/protocol.md`). One HTTP
 //! request waits for messages of the server while another carries messages to it. There is never more than one of each,
 //! so that messages keep their order. [`LongPoll`] has the same methods as a WebSocket, so the driver treats both
 //! alike.

@@ -1,5 +1,5 @@
 //! Computes who is present from the server's events: the complete state after each join, then diffs
-//! (`docs/guide/protocol.md`, "Presence"). A diff can arrive before the state of its join. Then it must wait, because
+//! (`docs/protocol.md`, "Presence"). A diff can arrive before the state of its join. Then it must wait, because
 //! the state replaces the whole list. This file does no IO.
 //!
 //! A key, such as a user's id, has one meta for each of its tabs or devices.

@@ -1,4 +1,4 @@
-//! The position in a history that a channel sends to the server (`docs/guide/protocol.md`).
+//! The position in a history that a channel sends to the server (`docs/protocol.md`).
 
 use serde::Serialize;
 use serde_json::value::RawValue;

@@ -1,5 +1,5 @@
 //! Tracks a channel's position in the history of its topic, and requests the missed messages when it rejoins
-//! (`docs/guide/protocol.md`).
+//! (`docs/protocol.md`).
 //!
 //! After each join the server sends the channel's starting position (`phx_history`), and then the missed messages. Each
 //! message has a position, and so have replies to heartbeats. The session accepts a position only if the channel is

@@ -1,5 +1,5 @@
 //! The history that a client requests when it joins, and the decision which messages it gets. The names in the JSON of
-//! both are part of the protocol (`docs/guide/protocol.md`). This file does no IO.
+//! both are part of the protocol (`docs/protocol.md`). This file does no IO.
 //!
 //! A *position* names a message in the log. A client sends the position of the last message that it has got. If the
 //! history cannot continue from there, the client is told of a *gap*.

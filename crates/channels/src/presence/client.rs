@@ -1,4 +1,4 @@
-//! For tests, the receivers of diffs: a client that merges them into its state (`docs/guide/protocol.md`, "Presence"),
+//! For tests, the receivers of diffs: a client that merges them into its state (`docs/protocol.md`, "Presence"),
 //! and a tracker.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-"""A channel's position in the history of its topic (docs/guide/protocol.md). This file does no IO."""
+"""A channel's position in the history of its topic (docs/protocol.md). This file does no IO."""
 
 from ._wire import field
 

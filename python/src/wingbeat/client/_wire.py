@@ -1,4 +1,4 @@
-"""The messages of the Phoenix channel protocol, version 2 (docs/guide/protocol.md). This file does no IO."""
+"""The messages of the Phoenix channel protocol, version 2 (docs/protocol.md). This file does no IO."""
 
 import itertools
 import json

@@ -1,5 +1,5 @@
 //! Tests what a channel with history requests when it joins, and which positions it accepts. The requests are compared
-//! as text, because the server reads them (`docs/guide/protocol.md`).
+//! as text, because the server reads them (`docs/protocol.md`).
 
 use super::*;
 use crate::history::HistoryOptions;

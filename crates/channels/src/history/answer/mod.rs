@@ -1,4 +1,4 @@
-//! The protocol of streamed AI answers, which `docs/guide/answer-protocol.md` describes. This folder does no IO.
+//! The protocol of streamed AI answers, which `docs/answer-protocol.md` describes. This folder does no IO.
 //!
 //! A backend broadcasts an *answer* as a series of *pieces*. An *attempt* is one run of the job that writes it. The
 //! pieces are ordinary messages of a history, and each node derives the state of a topic's answer from them.
