@@ -128,7 +128,7 @@ mod tests {
             ("crates/jwt/Cargo.toml", "package features test", "standalone"),
             ("conformance/server/sse/reader.py", "sse scripts", "build standalone"),
             // The suite `deploy` imports this file only through `standalone/server.js`.
-            ("conformance/kit/program.js", "deploy standalone", "autobahn"),
+            ("conformance/kit/program.js", "deploy standalone", "autobahn engines windows"),
             ("docs/guide/guarantees.md", "book promises", "autobahn"),
         ] {
             let names = steps_for(&workspace, BTreeSet::from([file.to_owned()])).unwrap();

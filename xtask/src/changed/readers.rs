@@ -7,8 +7,15 @@ use super::git_paths;
 use crate::documents::resolve;
 use crate::workspace::{Failure, Workspace};
 
-/// The sources to search, as patterns of git.
-const TESTS: [&str; 3] = ["conformance/*.js", "conformance/*.py", "crates/*/tests/*.rs"];
+/// The sources to search, as patterns of git. The two excluded suites need other browsers or wine, so only a change in
+/// their own folders selects them.
+const TESTS: [&str; 5] = [
+    "conformance/*.js",
+    "conformance/*.py",
+    "crates/*/tests/*.rs",
+    ":!conformance/pages/engines",
+    ":!conformance/windows",
+];
 
 /// Adds the tests that name one of `files`, and then the tests that name those.
 pub(super) fn add(workspace: &Workspace, files: &mut BTreeSet<String>) -> Result<(), Failure> {
