@@ -1,8 +1,9 @@
-//! `cargo xtask fuzz`: runs each target of `fuzz/` for some time, several in parallel. The fuzzer needs a nightly
-//! toolchain. The step `tools` runs the targets with their seeds, and needs none.
+//! `cargo xtask fuzz`: runs each target of `fuzz/` for some time, several in parallel. The step `tools` runs the
+//! targets with their seeds, without a fuzzer.
 
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 use std::sync::Mutex;
 use std::thread;
 
@@ -17,21 +18,23 @@ const MAX_MIB: u32 = 2048;
 
 /// Runs the given targets, or all, for `seconds` each. A target without a finding counts as a passed test.
 pub(crate) fn run(workspace: &Workspace, seconds: u64, only: &[String]) -> Result<Tally, Failure> {
-    let folder = workspace.root.join("fuzz");
     let is_verbose = workspace.is_verbose;
     let workspace = &workspace.quiet();
-    if !workspace.has_nightly() {
-        return Ok(Tally::skip("fuzzing", "it needs a nightly toolchain of rustup"));
-    }
-    if !workspace.try_run(&mut workspace.nightly_cargo(&["fuzz", "--version"]))?.0 {
-        workspace.run(&mut workspace.cargo(["install", "--locked", "cargo-fuzz"]))?;
-    }
     let mut targets = targets(workspace)?;
     if let Some(unknown) = only.iter().find(|name| !targets.contains(name)) {
         return Err(Failure(format!("there is no target {unknown}, only {}", targets.join(", "))));
     }
     targets.retain(|target| only.is_empty() || only.contains(target));
-    workspace.run(workspace.nightly_cargo(&["fuzz", "build"]).current_dir(&folder))?;
+    if !workspace.try_run(&mut workspace.cargo(["fuzz", "--version"]))?.0 {
+        workspace.run(&mut workspace.cargo(["install", "--locked", "cargo-fuzz"]))?;
+    }
+    // All builds end before the first run, which would otherwise share the cores with the compiler.
+    if only.is_empty() {
+        workspace.run(&mut cargo_fuzz(workspace, "build"))?;
+    }
+    for target in only {
+        workspace.run(cargo_fuzz(workspace, "build").arg(target))?;
+    }
     all_targets(&targets, |target| {
         let done = one_target(workspace, target, seconds)?;
         if is_verbose {
@@ -39,6 +42,14 @@ pub(crate) fn run(workspace: &Workspace, seconds: u64, only: &[String]) -> Resul
         }
         Ok(())
     })
+}
+
+/// A command of cargo-fuzz. It uses no sanitizer, because sanitizers need a nightly compiler. The step `miri` checks the
+/// unsafe code instead.
+fn cargo_fuzz(workspace: &Workspace, command: &str) -> Command {
+    let mut cargo = workspace.cargo(["fuzz", command, "--sanitizer", "none"]);
+    cargo.current_dir(workspace.root.join("fuzz"));
+    cargo
 }
 
 /// Runs the targets on one thread per core.
@@ -76,8 +87,8 @@ fn one_target(workspace: &Workspace, target: &str, seconds: u64) -> Result<Strin
     // Inputs that reach new code are kept for later runs, separately from the committed seeds.
     let corpus = PathBuf::from("corpus").join(target);
     fs::create_dir_all(folder.join(&corpus))?;
-    let mut fuzz = workspace.nightly_cargo(&["fuzz", "run", target]);
-    fuzz.current_dir(&folder).arg(corpus).arg(PathBuf::from("seeds").join(target)).arg("--").args([
+    let mut fuzz = cargo_fuzz(workspace, "run");
+    fuzz.arg(target).arg(corpus).arg(PathBuf::from("seeds").join(target)).arg("--").args([
         format!("-max_total_time={seconds}"),
         format!("-max_len={MAX_LEN}"),
         format!("-timeout={TIMEOUT_SECONDS}"),
