@@ -330,7 +330,7 @@ components:
       description: >-
         For two minutes, calls with the same key and the same messages deliver them once, even if they reach different nodes.
         If a retry reaches another node, the clients of Phoenix servers can still get the messages twice.
-        A node sustains 11,000 calls with a key per second. Beyond 30,000 such calls to plain topics per second in a cluster, nodes remember them for less than two minutes.
+        A node remembers enough keys for 11,000 calls per second, and then returns 429. Beyond 30,000 calls with a key to plain topics per second in a cluster, nodes remember them for less than two minutes.
         A key must be unique among all callers, even if they use different API keys.
         Up to 256 calls with a key can wait for the next round trip to the broker, and further ones get 503.
       schema: { type: string, minLength: 1, maxLength: 255 }

@@ -5,7 +5,8 @@
 
 use crate::sources::{code, is_test, read, root, rust_files};
 
-const PAGES: [&str; 5] = ["troubleshooting.md", "limits.md", "observing.md", "deploy-rust.md", "log-reference.md"];
+const PAGES: [&str; 5] =
+    ["troubleshooting.md", "limits.md", "observing.md", "deploy-rust.md", "../internals/edge-cases.md"];
 
 const LEVELS: [&str; 4] = ["DEBUG", "INFO", "WARN", "ERROR"];
 

@@ -47,8 +47,6 @@ mod pages {
     struct Presence;
     #[doc = include_str!("../../guide/room-members.md")]
     struct RoomMembers;
-    #[doc = include_str!("../../guide/room-reference.md")]
-    struct RoomReference;
     #[doc = include_str!("../../guide/rooms.md")]
     struct Rooms;
     #[doc = include_str!("../../guide/send-queue.md")]
