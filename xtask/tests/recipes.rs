@@ -2,28 +2,27 @@
 
 use crate::sources::read;
 
-/// The files that the recipes for rooms quote.
-const SOURCES: [&str; 2] = ["assistant/src/page/assistant.js", "editor/page/editor.js"];
+/// Each page, the language of its quotes, and the file that they come from.
+const QUOTES: [(&str, &str, &str); 3] = [
+    ("README.md", "rust", "crates/wingbeat/examples/hello/main.rs"),
+    ("examples/assistant/README.md", "js", "examples/assistant/src/page/assistant.js"),
+    ("examples/editor/README.md", "js", "examples/editor/page/editor.js"),
+];
 
 fn without_indentation(code: &str) -> String {
     code.lines().map(str::trim).collect::<Vec<_>>().join("\n")
 }
 
 #[test]
-fn the_javascript_of_the_recipes_is_in_the_examples() {
-    let sources = SOURCES.map(|file| without_indentation(&read(format!("examples/{file}"))));
-    let page = read("docs/guide/room-recipes.md");
-    let blocks = page.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'));
-    let quotes: Vec<_> = blocks.filter(|(language, _)| *language == "js").collect();
-    assert!(!quotes.is_empty());
-    for (_, code) in quotes {
-        assert!(sources.iter().any(|source| source.contains(&without_indentation(code))), "no example has:\n{code}");
+fn quoted_code_is_in_its_example() {
+    for (page, language, file) in QUOTES {
+        let source = without_indentation(&read(file));
+        let text = read(page);
+        let blocks = text.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'));
+        let quotes: Vec<_> = blocks.filter(|(info, _)| *info == language).collect();
+        assert!(!quotes.is_empty(), "expected {language} code in {page}, found none");
+        for (_, code) in quotes {
+            assert!(source.contains(&without_indentation(code)), "{page} quotes code that {file} lacks:\n{code}");
+        }
     }
-}
-
-#[test]
-fn the_plain_websocket_of_the_readme_is_in_a_doctest() {
-    let readme = read("README.md");
-    let code = readme.split("```").find_map(|block| block.strip_prefix("rust\n")).expect("a Rust block");
-    assert!(read("docs/guide/coming-from-axum.md").contains(code), "the page on axum lacks:\n{code}");
 }

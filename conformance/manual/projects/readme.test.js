@@ -34,10 +34,10 @@ test("the README's page receives the last 20 notifications and then live ones", 
   /** @param {string} language */
   const example = (language) => reader.unused.find(({ info }) => info === language)?.code ?? assert.fail(`no ${language}`);
 
-  await reader.run(reader.take("pip install"));
+  await reader.run("python3 -m venv ../.venv\n../.venv/bin/pip install ./python");
 
   // The first line installs the binary. Each command runs in a new shell, so the secrets go through a file.
-  const [, secrets, serve = ""] = reader.take("wingbeat serve").split("\n");
+  const [, secrets, serve = "", ...sendAndJoin] = reader.take("wingbeat serve").split("\n");
   await reader.run(`${secrets}\nexport -p | grep ' WINGBEAT_' > .env`);
   await reader.start(`source .env\n${serve.replace(/&.*/, `--listen 127.0.0.1:${port}`)}`).untilListening();
 
@@ -59,7 +59,7 @@ test("the README's page receives the last 20 notifications and then live ones", 
   await eventually("the page has the missed notification", () => lines.length >= 1);
 
   await notify("11");
-  const terminal = reader.start(`source .env\nexec </dev/null\n${reader.take("curl")}`);
+  const terminal = reader.start(`source .env\nexec </dev/null\n${sendAndJoin.join("\n")}`);
   await terminal.untilPrints(/^shipped .*12/);
   await eventually("the page has the live notifications", () => lines.length >= 3);
   assert.deepEqual(lines, ["Order 10 has shipped", "Order 11 has shipped", "Order 12 has shipped"]);

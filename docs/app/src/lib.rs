@@ -63,8 +63,6 @@ mod pages {
     struct Tokens;
     #[doc = include_str!("../../guide/types.md")]
     struct Types;
-    #[doc = include_str!("../../guide/uplink.md")]
-    struct Uplink;
 }
 
 #[cfg(doctest)]
