@@ -24,5 +24,6 @@ export class Api extends BaseApi {
 export async function signToken(secret, user, options) {
   const key = tokenSecret(secret);
   const signed = `${TOKEN_HEADER}.${Buffer.from(tokenClaims(user, options)).toString("base64url")}`;
-  return `${signed}.${createHmac("sha256", key).update(signed).digest("base64url")}`;
+  // The text is ASCII, and "latin1" copies it faster than the default encoding.
+  return `${signed}.${createHmac("sha256", key).update(signed, "latin1").digest("base64url")}`;
 }

@@ -34,8 +34,10 @@ const MAX_AHEAD_MS = 60_000;
 const OPTIONS = ["session", "lifetimeSeconds", "topics", "patterns", "info", "claims", "issuedAt"];
 const PERMISSIONS = ["join", "watch", "presence", "send"];
 
-/** Such a name is no pattern, and needs no escapes in JSON. */
-const PLAIN_NAME = /^[\w:./@-]+$/;
+// The ASCII codes from the hyphen to `z` include digits, letters and `./:@_`, but no quote, star or brace.
+const HYPHEN = 0x2d;
+const SMALL_Z = 0x7a;
+const BACKSLASH = 0x5c;
 
 /** The claims that arguments of their own set. */
 const OWN_CLAIMS = ["sub", "iat", "exp", "topics", "info"];
@@ -137,42 +139,59 @@ function objectJson(what, value) {
 function topicsJson(topics, patterns) {
   checkObject("topics", topics);
   checkObject("patterns", patterns);
-  const names = Object.keys(topics);
   const patternKeys = Object.keys(patterns);
-  let json = "";
+  let json = '{"';
   let count = 0;
-  for (const name of names) {
+  // V8 reads `topics[name]` much faster in this loop than in one over `Object.keys`.
+  for (const name in topics) {
+    // biome-ignore lint/suspicious/noPrototypeBuiltins: in such a loop, V8 optimizes this form, but not `Object.hasOwn`
+    if (!Object.prototype.hasOwnProperty.call(topics, name)) continue;
     const key = keyJson(name, checkExactName);
     // A name that is also a key of `patterns` is written below.
     if (patternKeys.length > 0 && Object.hasOwn(patterns, name)) continue;
-    json += `${count === 0 ? '"' : ',"'}${key}${permissionsJson(topics[name])}`;
+    json = `${json}${key}${textAfterKey(topics[name])}`;
     count += 1;
   }
   for (const pattern of patternKeys) {
     const lists = Object.hasOwn(topics, pattern) ? [topics[pattern], patterns[pattern]] : [patterns[pattern]];
     const permissions = new Set(lists.flatMap((list) => oneOrMany(list, permission)));
-    json += `${count === 0 ? '"' : ',"'}${keyJson(pattern, checkPattern)}${permissionsJson(permissions)}`;
+    json = `${json}${keyJson(pattern, checkPattern)}${textAfterKey(permissions)}`;
     count += 1;
   }
   if (count > MAX_GRANTS) throw new RangeError(`expected at most ${MAX_GRANTS} topics and patterns, found ${count}`);
-  return `{${json}}`;
+  return count === 0 ? "{}" : `${json.slice(0, -',"'.length)}}`;
 }
 
 /** Returns a key as JSON, without its quotes. @param {string} key @param {(key: string) => void} check */
 function keyJson(key, check) {
-  if (PLAIN_NAME.test(key)) return key;
+  if (isPlainName(key)) return key;
   check(wellFormed("each topic and pattern", key));
   return JSON.stringify(key).slice(1, -1);
 }
 
-/** Returns what follows a key: its closing quote, and its permissions. @param {unknown} given */
-function permissionsJson(given) {
-  if (Array.isArray(given) && given.length === 1) {
-    if (given[0] === "join") return '":["join"]';
-    if (given[0] === "presence") return '":["presence"]';
-    if (given[0] === "send") return '":["send"]';
+/** Such a name is no pattern, and needs no escapes in JSON. A regular expression takes longer. @param {string} name */
+function isPlainName(name) {
+  for (let i = 0; i < name.length; i++) {
+    const code = name.charCodeAt(i);
+    if (code < HYPHEN || code > SMALL_Z || code === BACKSLASH) return false;
   }
-  return `":${JSON.stringify(oneOrMany(given, permission))}`;
+  return name !== "";
+}
+
+/**
+ * Returns the JSON from a key's closing quote to the next key's opening quote. Fewer pieces take less time to join.
+ * @param {unknown} given the key's permissions
+ */
+function textAfterKey(given) {
+  const list = Array.isArray(given) ? given : oneOrMany(given, permission);
+  if (list.length === 1) {
+    if (list[0] === "join") return '":["join"],"';
+    if (list[0] === "presence") return '":["presence"],"';
+    if (list[0] === "send") return '":["send"],"';
+  }
+  let json = "";
+  for (const name of list) json += `${json === "" ? '"' : ',"'}${permission(name)}"`;
+  return `":[${json}],"`;
 }
 
 /** @param {string} topic */

@@ -109,6 +109,24 @@ test("the fake works with fake timers", async (t) => {
   assert.deepEqual(await api.stream(ticket, stalled, { onEnd() {} }), { end: "stopped", reason: "user" });
 });
 
+test("a token has the exact name and permissions of each topic", async () => {
+  const lists = [[], ["join"], ["watch"], ["presence"], ["send"], ["join", "send", "watch"]];
+  const characters = [...Array.from({ length: 128 }, (_, code) => String.fromCharCode(code)), "ë", "🐦"];
+  for (const [index, character] of characters.filter((character) => character !== "*").entries()) {
+    const topics = { [`a${character}`]: lists[index % lists.length], [character]: ["join"] };
+    assert.deepEqual(claimsOf(await node.signToken(SECRET, 7, { topics })).topics, topics);
+  }
+  for (const name of ["", "a*", "a:{sub}", "a\ud800"]) {
+    await assert.rejects(node.signToken(SECRET, 7, { topics: { [name]: ["join"] } }), RangeError);
+  }
+  await assert.rejects(node.signToken(SECRET, 7, { topics: { a: ["join", 'send"'] } }), /expected the permission/);
+});
+
+test("a token grants no inherited topic", async () => {
+  const topics = Object.create({ admin: ["join"] });
+  assert.deepEqual(claimsOf(await node.signToken(SECRET, 7, { topics })).topics, {});
+});
+
 test("a token that no server would accept is an error", async () => {
   const topics = Object.fromEntries(Array.from({ length: 100 }, (_, n) => [`${n}:${"x".repeat(150)}`, "join"]));
   await assert.rejects(node.signToken(SECRET, 7, { topics }), /at most 12288 bytes/);

@@ -134,6 +134,6 @@ var Api = class extends BaseApi {
 async function signToken(secret, user, options) {
 	const key = tokenSecret(secret);
 	const signed = `${TOKEN_HEADER}.${Buffer.from(tokenClaims(user, options)).toString("base64url")}`;
-	return `${signed}.${createHmac("sha256", key).update(signed).digest("base64url")}`;
+	return `${signed}.${createHmac("sha256", key).update(signed, "latin1").digest("base64url")}`;
 }
 export { AnswerFailed, Api, WingbeatError, signToken };

@@ -120,7 +120,9 @@ const PERMISSIONS = [
 	"presence",
 	"send"
 ];
-const PLAIN_NAME = /^[\w:./@-]+$/;
+const HYPHEN = 45;
+const SMALL_Z = 122;
+const BACKSLASH = 92;
 const OWN_CLAIMS = [
 	"sub",
 	"iat",
@@ -184,37 +186,47 @@ function objectJson(what, value) {
 function topicsJson(topics, patterns) {
 	checkObject("topics", topics);
 	checkObject("patterns", patterns);
-	const names = Object.keys(topics);
 	const patternKeys = Object.keys(patterns);
-	let json = "";
+	let json = "{\"";
 	let count = 0;
-	for (const name of names) {
+	for (const name in topics) {
+		if (!Object.prototype.hasOwnProperty.call(topics, name)) continue;
 		const key = keyJson(name, checkExactName);
 		if (patternKeys.length > 0 && Object.hasOwn(patterns, name)) continue;
-		json += `${count === 0 ? "\"" : ",\""}${key}${permissionsJson(topics[name])}`;
+		json = `${json}${key}${textAfterKey(topics[name])}`;
 		count += 1;
 	}
 	for (const pattern of patternKeys) {
 		const lists = Object.hasOwn(topics, pattern) ? [topics[pattern], patterns[pattern]] : [patterns[pattern]];
 		const permissions = new Set(lists.flatMap((list) => oneOrMany(list, permission)));
-		json += `${count === 0 ? "\"" : ",\""}${keyJson(pattern, checkPattern)}${permissionsJson(permissions)}`;
+		json = `${json}${keyJson(pattern, checkPattern)}${textAfterKey(permissions)}`;
 		count += 1;
 	}
 	if (count > MAX_GRANTS) throw new RangeError(`expected at most ${MAX_GRANTS} topics and patterns, found ${count}`);
-	return `{${json}}`;
+	return count === 0 ? "{}" : `${json.slice(0, -2)}}`;
 }
 function keyJson(key, check) {
-	if (PLAIN_NAME.test(key)) return key;
+	if (isPlainName(key)) return key;
 	check(wellFormed("each topic and pattern", key));
 	return JSON.stringify(key).slice(1, -1);
 }
-function permissionsJson(given) {
-	if (Array.isArray(given) && given.length === 1) {
-		if (given[0] === "join") return "\":[\"join\"]";
-		if (given[0] === "presence") return "\":[\"presence\"]";
-		if (given[0] === "send") return "\":[\"send\"]";
+function isPlainName(name) {
+	for (let i = 0; i < name.length; i++) {
+		const code = name.charCodeAt(i);
+		if (code < HYPHEN || code > SMALL_Z || code === BACKSLASH) return false;
 	}
-	return `":${JSON.stringify(oneOrMany(given, permission))}`;
+	return name !== "";
+}
+function textAfterKey(given) {
+	const list = Array.isArray(given) ? given : oneOrMany(given, permission);
+	if (list.length === 1) {
+		if (list[0] === "join") return "\":[\"join\"],\"";
+		if (list[0] === "presence") return "\":[\"presence\"],\"";
+		if (list[0] === "send") return "\":[\"send\"],\"";
+	}
+	let json = "";
+	for (const name of list) json += `${json === "" ? "\"" : ",\""}${permission(name)}"`;
+	return `":[${json}],"`;
 }
 function checkExactName(topic) {
 	if (topic.includes("*") || topic.includes("{sub}")) throw new RangeError(`expected exact names in topics, found ${quote(topic)}; pass a pattern in patterns instead`);
