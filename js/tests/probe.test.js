@@ -140,3 +140,13 @@ test("on long poll, a part of a response ends a probe, and the answer to a POST 
     assert.equal(socket.isConnected(), isAlive);
   }
 });
+
+test("the replies to a burst of pushes don't each start a search at the oldest push", (t) => {
+  const channel = joined(connected());
+  const pushes = Array.from({ length: 100 }, () => channel.push("said"));
+  // In V8, a new iterator has to skip all entries that were deleted.
+  const keys = t.mock.method(Map.prototype, "keys");
+  for (const { ref } of pushes) latest().say(channel.joinRef(), ref, channel.topic, "phx_reply", { status: "ok", response: {} });
+  assert.equal(keys.mock.callCount(), 0);
+  assert.equal(pushes.at(-1)?.received?.status, "ok");
+});

@@ -3,9 +3,10 @@
 import assert from "node:assert/strict";
 import { beforeEach, mock, test } from "node:test";
 import { setImmediate as settled } from "node:timers/promises";
+import { Roster } from "../wingbeat/roster.js";
 import { connected, joined, latest } from "./fake.js";
 
-/** @import { Socket } from "../wingbeat.js" */
+/** @import { Channel, Socket } from "../wingbeat.js" */
 /** @import { ChannelOptions } from "../wingbeat/channel.js" */
 
 beforeEach(() => {
@@ -374,26 +375,73 @@ test("a latecomer resumes from its saved position, whatever the heartbeat before
   assert.deepEqual(log, ["ok", 4, 5]);
 });
 
-test("the work of unmounting a row doesn't grow with the number of rows", () => {
-  const socket = connected();
-  const rows = Array.from({ length: 5000 }, () => mount(socket).channel);
-  latest().reply();
-  // Any search among the rows reads one of these fields.
-  let reads = 0;
-  for (const { member } of rows) {
-    for (const name of /** @type {const} */ (["id", "cursor"])) {
-      const value = member[name];
-      const get = () => {
-        reads += 1;
-        return value;
-      };
-      Object.defineProperty(member, name, { get });
+/** @type {Record<string, (rows: Channel[]) => void>} what may happen to all rows of a page at once */
+const CHANGES_OF_ALL_ROWS = {
+  "an unmount"(rows) {
+    for (const row of rows) row.leave();
+    latest().reply();
+    assert.deepEqual(rows[0]?.socket.channels, []);
+  },
+  "a lost connection"(rows) {
+    latest().drop();
+    assert.ok(rows.every((row) => row.isErrored()));
+  },
+  "a gap"(rows) {
+    const load = mock.fn();
+    rows.at(-1)?.onLoad(load);
+    latest().say(null, null, "room:1", "phx_history", { state: "gap", at: "@a.9.0" });
+    assert.equal(load.mock.calls.at(-1)?.arguments[0], "gap");
+  },
+};
+
+for (const [name, change] of Object.entries(CHANGES_OF_ALL_ROWS)) {
+  test(`the work for each row after ${name} doesn't grow with the number of rows`, () => {
+    const socket = connected();
+    const rows = Array.from({ length: 5000 }, () => mount(socket).channel);
+    accept("new", 0);
+    // Any search among the rows reads one of these fields.
+    let reads = 0;
+    for (const { member } of rows) {
+      for (const field of /** @type {const} */ (["id", "cursor"])) {
+        const value = member[field];
+        const get = () => {
+          reads += 1;
+          return value;
+        };
+        Object.defineProperty(member, field, { get });
+      }
     }
-  }
-  for (const row of rows) row.leave();
+    change(rows);
+    assert.ok(reads < 20 * rows.length, `${reads} reads`);
+  });
+}
+
+test("rows that unmount in order don't each look for the next row whose params the join uses", (t) => {
+  const socket = connected();
+  const rows = Array.from({ length: 100 }, () => mount(socket).channel);
   latest().reply();
-  assert.deepEqual(socket.channels, []);
-  assert.ok(reads < 20 * rows.length, `${reads} reads`);
+  // In V8, this has to skip all rows that have left.
+  const first = t.mock.method(Roster.prototype, "first");
+  for (const row of rows) row.leave();
+  assert.ok(first.mock.callCount() <= 2, `${first.mock.callCount()} calls`);
+});
+
+test("each channel gets a deep copy of a payload, in which __proto__ is a normal key", () => {
+  const socket = connected();
+  const channels = [mount(socket).channel, mount(socket).channel];
+  latest().reply();
+  const text = '{"__proto__":{"list":[{"n":1}]},"none":null}';
+  /** @type {string[]} */
+  const seen = [];
+  for (const channel of channels) {
+    channel.on("changed", (payload) => {
+      seen.push(JSON.stringify(payload));
+      assert.equal(Object.getPrototypeOf(payload), Object.prototype);
+      Object.values(payload)[0].list[0].n += 1;
+    });
+  }
+  latest().say(null, null, "room:1", "changed", JSON.parse(text));
+  assert.deepEqual(seen, [text, text]);
 });
 
 test("a gap that is owed outlasts a lost connection, even if another channel recovers", () => {

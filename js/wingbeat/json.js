@@ -45,5 +45,11 @@ export function copyOf(value) {
   if (classOf(value) === "ArrayBuffer") return value.slice(0);
   // Test the length of the prototype chain, because each realm has its own `Object.prototype`.
   const isPlain = !Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype);
-  return isPlain ? Object.fromEntries(Object.entries(value).map(([key, part]) => [key, copyOf(part)])) : value;
+  if (!isPlain) return value;
+  // The spread makes `__proto__` a normal property, so the assignment below cannot change the prototype.
+  const copy = { ...value };
+  for (const key of Object.keys(copy)) {
+    if (typeof copy[key] === "object") copy[key] = copyOf(copy[key]);
+  }
+  return copy;
 }

@@ -236,7 +236,8 @@ export class Presence {
    * @returns {T[]}
    */
   static list(presences, by = (_, entry) => /** @type {any} */ (entry)) {
-    return Object.entries(presences).map(([key, entry]) => by(key, entry));
+    // With thousands of users, `Object.entries` takes more than twice as long.
+    return Object.keys(presences).map((key) => by(key, /** @type {Entry} */ (presences[key])));
   }
 
   /** @internal */

@@ -39,6 +39,8 @@ export class Heartbeat {
   _output = 0;
   /** @type {Map<string | null, number>} `_output` after each message that no reply has confirmed, by ref */
   _unconfirmed = new Map();
+  /** Continues at the oldest of them. In V8, a new iterator would first have to skip all deleted entries. */
+  _oldest = this._unconfirmed.keys();
   /** Until this time, a slow link may still carry unconfirmed output, so probes wait that much longer. */
   _busyAt = 0;
   /** The timeout of the running probe. */
@@ -217,7 +219,7 @@ export class Heartbeat {
     const confirmed = this._unconfirmed.get(ref);
     if (confirmed === undefined) return;
     this._busyAt = Math.min(this._busyAt, Date.now() + (this._output - confirmed) / BYTES_PER_MS);
-    for (const earlier of this._unconfirmed.keys()) {
+    for (const earlier of this._oldest) {
       this._unconfirmed.delete(earlier);
       if (earlier === ref) break;
     }

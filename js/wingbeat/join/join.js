@@ -448,12 +448,15 @@ export class Join {
 
   /** Enters a state in which no channel is joined. @param {State} state */
   _interrupt(state) {
+    // Each of the channels reports the same error, and there may be thousands of them.
+    const isRepeatedError = state === "errored" && this.state === "errored";
     this.state = state;
     this._previous = undefined;
     // A join that is left may still have to be sent, for the pushes that wait for it.
     if (state !== "leaving") this._leaveQueue();
     this._repetition.reset();
     this.token.handleEnd();
+    if (isRepeatedError) return;
     for (const member of this.members.all) member.handleRestart();
   }
 

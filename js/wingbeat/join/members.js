@@ -14,7 +14,7 @@ import { widestRequest } from "./cursor.js";
 export class Members {
   /** @type {Roster<Member>} */
   _members = new Roster();
-  /** @type {Member | undefined} */
+  /** @type {Member | undefined} unset from the speaker's leave until the next one is needed, because all may leave in turn */
   _speaker;
   /** @type {Roster<Member>} the members that may have a token. If there is one, the others never speak. */
   _speakers = new Roster();
@@ -32,6 +32,7 @@ export class Members {
 
   /** The channel whose params and timeout the join uses. Only their tokens differ between the channels. */
   get speaker() {
+    this._speaker ??= this._speakers.first() ?? this._members.first();
     return /** @type {Member} */ (this._speaker).channel;
   }
 
@@ -54,13 +55,15 @@ export class Members {
     this._members.remove(member.id);
     this._speakers.remove(member.id);
     this._candidates.delete(member.id);
-    if (this._speaker?.id === member.id) this._speaker = this._speakers.first() ?? this._members.first() ?? member;
+    if (this.size === 0) this._speaker = member;
+    else if (this._speaker?.id === member.id) this._speaker = undefined;
   }
 
   /** Uses the params of the next channel, so that the invalid token of one does not lock the others out. */
   changeSpeaker() {
     const speakers = this._speakers.all;
-    const next = speakers.findIndex(({ id }) => id === this._speaker?.id) + 1;
+    const present = this._speaker ?? speakers[0];
+    const next = speakers.findIndex(({ id }) => id === present?.id) + 1;
     this._speaker = speakers[next] ?? speakers[0] ?? this._speaker;
   }
 
@@ -166,8 +169,9 @@ export class Members {
 
   /** Logs a gap that no channel handles, once for all of them. @param {Member} member has got the gap */
   warnOfGap(member) {
-    const following = this.all.filter(({ cursor, state }) => state === "joined" && !cursor.isOptedOut());
-    if (following[0]?.id !== member.id) return;
+    const isFollowing = (/** @type {Member} */ { cursor, state }) => state === "joined" && !cursor.isOptedOut();
+    if (this.all.find(isFollowing)?.id !== member.id) return;
+    const following = this.all.filter(isFollowing);
     if (following.some(({ channel }) => channel.listensTo("phx_load") || channel.listensTo("phx_history"))) return;
     console.warn(`wingbeat: a gap in "${member.channel.topic}": messages were lost; reload the page's data in channel.onLoad`);
   }

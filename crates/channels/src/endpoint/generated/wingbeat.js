@@ -171,7 +171,7 @@ var Presence = class Presence {
 		return known;
 	}
 	static list(presences, by = (_, entry) => entry) {
-		return Object.entries(presences).map(([key, entry]) => by(key, entry));
+		return Object.keys(presences).map((key) => by(key, presences[key]));
 	}
 	_startFromKeptList() {
 		const { channel } = this;
@@ -454,7 +454,10 @@ function copyOf(value) {
 	if (typeof value !== "object" || value === null) return value;
 	if (Array.isArray(value)) return value.map(copyOf);
 	if (classOf(value) === "ArrayBuffer") return value.slice(0);
-	return !Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) ? Object.fromEntries(Object.entries(value).map(([key, part]) => [key, copyOf(part)])) : value;
+	if (!!Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype)) return value;
+	const copy = { ...value };
+	for (const key of Object.keys(copy)) if (typeof copy[key] === "object") copy[key] = copyOf(copy[key]);
+	return copy;
 }
 // js/wingbeat/serializer.js
 const PUSH = 0;
@@ -2022,6 +2025,7 @@ var Heartbeat = class {
 	_heardAt = 0;
 	_output = 0;
 	_unconfirmed = new Map();
+	_oldest = this._unconfirmed.keys();
 	_busyAt = 0;
 	_probe = new Deadline();
 	_probeEndsAt = 1e400;
@@ -2125,7 +2129,7 @@ var Heartbeat = class {
 		const confirmed = this._unconfirmed.get(ref);
 		if (confirmed === void 0) return;
 		this._busyAt = Math.min(this._busyAt, Date.now() + (this._output - confirmed) / BYTES_PER_MS);
-		for (const earlier of this._unconfirmed.keys()) {
+		for (const earlier of this._oldest) {
 			this._unconfirmed.delete(earlier);
 			if (earlier === ref) break;
 		}
@@ -2609,6 +2613,7 @@ var Members = class {
 		return this._members.size;
 	}
 	get speaker() {
+		this._speaker ??= this._speakers.first() ?? this._members.first();
 		return this._speaker.channel;
 	}
 	add(member, speaks) {
@@ -2625,11 +2630,13 @@ var Members = class {
 		this._members.remove(member.id);
 		this._speakers.remove(member.id);
 		this._candidates.delete(member.id);
-		if (this._speaker?.id === member.id) this._speaker = this._speakers.first() ?? this._members.first() ?? member;
+		if (this.size === 0) this._speaker = member;
+		else if (this._speaker?.id === member.id) this._speaker = void 0;
 	}
 	changeSpeaker() {
 		const speakers = this._speakers.all;
-		const next = speakers.findIndex(({ id }) => id === this._speaker?.id) + 1;
+		const present = this._speaker ?? speakers[0];
+		const next = speakers.findIndex(({ id }) => id === present?.id) + 1;
 		this._speaker = speakers[next] ?? speakers[0] ?? this._speaker;
 	}
 	handleLag(member) {
@@ -2701,9 +2708,9 @@ var Members = class {
 		for (const member of this.all) if (member.stage !== "closed") member.channel.trigger(event, payload);
 	}
 	warnOfGap(member) {
-		const following = this.all.filter(({ cursor, state }) => state === "joined" && !cursor.isOptedOut());
-		if (following[0]?.id !== member.id) return;
-		if (following.some(({ channel }) => channel.listensTo("phx_load") || channel.listensTo("phx_history"))) return;
+		const isFollowing = ({ cursor, state }) => state === "joined" && !cursor.isOptedOut();
+		if (this.all.find(isFollowing)?.id !== member.id) return;
+		if (this.all.filter(isFollowing).some(({ channel }) => channel.listensTo("phx_load") || channel.listensTo("phx_history"))) return;
 		console.warn(`wingbeat: a gap in "${member.channel.topic}": messages were lost; reload the page's data in channel.onLoad`);
 	}
 	_mostUrgent(isRepeated) {
@@ -3437,11 +3444,13 @@ var Join = class {
 		return (this.state === "joining" || this.state === "leaving" && this.isWaiting()) && this._isConnected();
 	}
 	_interrupt(state) {
+		const isRepeatedError = state === "errored" && this.state === "errored";
 		this.state = state;
 		this._previous = void 0;
 		if (state !== "leaving") this._leaveQueue();
 		this._repetition.reset();
 		this.token.handleEnd();
+		if (isRepeatedError) return;
 		for (const member of this.members.all) member.handleRestart();
 	}
 	_leaveQueue() {
