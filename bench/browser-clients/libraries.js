@@ -9,7 +9,7 @@ import { setImmediate as settled } from "node:timers/promises";
  */
 
 /** A WebSocket whose server accepts every request. */
-class FakeSocket {
+export class FakeSocket {
   /** @type {FakeSocket} */
   static latest;
   /** @type {(frame: string) => unknown[]} returns the server's replies */
@@ -20,6 +20,8 @@ class FakeSocket {
   onopen = () => {};
   /** @type {(event: {data: string}) => void} */
   onmessage = () => {};
+  /** @type {(event: {code: number}) => void} */
+  onclose = () => {};
 
   constructor() {
     FakeSocket.latest = this;
@@ -42,17 +44,21 @@ async function until(isReady) {
 }
 
 /** @param {number} number */
-const positionOf = (number) => `@9f3c01d2.${number}.0`;
+export const positionOf = (number) => `@9f3c01d2.${number}.0`;
+
+/** Returns the replies of a channels server, which has lost its history at each rejoin. @param {string} frame */
+export function acceptRequest(frame) {
+  const [joinRef, ref, topic, event, payload] = JSON.parse(frame);
+  const state = payload.phx_history?.at ? "gap" : "new";
+  const reply = [joinRef, ref, topic, "phx_reply", { status: "ok", response: {} }];
+  const history = [joinRef, null, topic, "phx_history", { state, missed: 0, at: positionOf(0), self: "81f3" }];
+  return event === "phx_join" ? [reply, history] : [reply];
+}
 
 /** Both clients get the same frames, although npm `phoenix` ignores their positions. @param {string} module @returns {Library} */
 const channelsClient = (module) => ({
   async subscribe(topics, onMessage) {
-    FakeSocket.answer = (frame) => {
-      const [joinRef, ref, topic, event] = JSON.parse(frame);
-      const reply = [joinRef, ref, topic, "phx_reply", { status: "ok", response: {} }];
-      const history = [joinRef, null, topic, "phx_history", { state: "new", missed: 0, at: positionOf(0), self: "81f3" }];
-      return event === "phx_join" ? [reply, history] : [reply];
-    };
+    FakeSocket.answer = acceptRequest;
     const { Socket } = await import(module);
     const socket = new Socket("ws://localhost/socket", { transport: FakeSocket });
     socket.connect();

@@ -1,4 +1,5 @@
-// Compares the browser client's CPU time per received message with that of npm `phoenix` and `centrifuge`.
+// Compares the browser client's CPU time per received message with that of npm `phoenix` and `centrifuge`, and then
+// times the React hooks with `hooks.js`.
 //
 // Each library has its own process, so it pays for its own garbage. The libraries take short turns, and a ratio is the
 // median over the rounds, so a change in the machine's speed affects all of them alike.
@@ -7,14 +8,12 @@ import { fork } from "node:child_process";
 import { once } from "node:events";
 
 import { LIBRARIES } from "./libraries.js";
+import { median } from "./median.js";
 
 const TOPIC_COUNTS = [1, 100, 1000];
 const WARM_UP_MS = 300;
 const TURN_MS = 40;
 const ROUNDS = 21;
-
-/** @param {number[]} values */
-const median = (values) => [...values].sort((a, b) => a - b)[values.length >> 1] ?? Number.NaN;
 
 /** Starts a library's process, and warms it up. @param {string} name @param {number} topicCount */
 async function start(name, topicCount) {
@@ -48,3 +47,6 @@ for (const topicCount of TOPIC_COUNTS) {
   console.log(`| ${topicCount} | ${cells.join(" | ")} | ${ratio.toFixed(2)}${ratio > 1 ? " missed" : ""} |`);
   if (ratio > 1) process.exitCode = 1;
 }
+
+console.log();
+await import("./hooks.js");
