@@ -1,6 +1,6 @@
 // Times the calls of one JavaScript library for `run.js`. The arguments are the library's name and the server's URL.
 
-import { Agent } from "node:http";
+import { Agent, request } from "node:http";
 import { createInterface } from "node:readline";
 import { createSigner } from "fast-jwt";
 import Pusher from "pusher";
@@ -51,6 +51,26 @@ function pusher() {
   };
 }
 
+/** The least that a client can do: it has no checks, timeout, retries or idempotency key. @returns {Calls} */
+function nodeHttp() {
+  const { hostname: host, port } = new URL(url);
+  const agent = new Agent({ keepAlive: true });
+  const headers = { authorization: `Bearer ${SECRET}`, "content-type": "application/json" };
+  const options = { agent, host, port, path: "/api/broadcast", method: "POST", headers };
+  /** @param {object} body */
+  const post = (body) =>
+    new Promise((resolve, reject) => {
+      const outgoing = request(options, (response) => {
+        /** @type {Buffer[]} */
+        const chunks = [];
+        response.on("data", (chunk) => chunks.push(chunk));
+        response.on("end", () => resolve(JSON.parse(Buffer.concat(chunks).toString())));
+      });
+      outgoing.on("error", reject).end(JSON.stringify(body));
+    });
+  return { broadcast: (topic, event, payload) => post({ topic, event, payload }) };
+}
+
 /** @returns {Calls} */
 function fastJwt() {
   const sign = createSigner({ key: SECRET, expiresIn: 600_000 });
@@ -58,7 +78,7 @@ function fastJwt() {
 }
 
 /** @type {Record<string, () => Calls>} */
-const LIBRARIES = { "Node.js": wingbeat, pusher, "fast-jwt": fastJwt };
+const LIBRARIES = { "Node.js": wingbeat, pusher, "node:http": nodeHttp, "fast-jwt": fastJwt };
 const calls = LIBRARIES[library]?.() ?? {};
 
 /** @param {import("./run.js").Turn} turn @returns {Promise<number | null>} */

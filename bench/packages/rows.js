@@ -30,7 +30,8 @@ function claims(length) {
   return { topics: Object.fromEntries(topics(length).map((topic) => [topic, ["join"]])), info: { name: "Ann" } };
 }
 
-const BROADCAST = { "Node.js": 0.5, Api: 0.5, AsyncApi: 1 };
+/** In Node.js, the fastest other library is bare `node:http`, which our package uses too. */
+const BROADCAST = { "Node.js": 1.3, Api: 0.5, AsyncApi: 1 };
 const BATCH = { "Node.js": 1, Api: 1, AsyncApi: 1 };
 const TOKEN = { "Node.js": 1 };
 

@@ -37,7 +37,7 @@ const NODE = [process.execPath, beside("javascript.js")];
 const PYTHON = [beside(".venv/bin/python"), "-B", beside("python.py")];
 
 const PACKAGES = [
-  { name: "Node.js", command: NODE, peers: ["pusher", "fast-jwt"] },
+  { name: "Node.js", command: NODE, peers: ["pusher", "node:http", "fast-jwt"] },
   { name: "Api", command: PYTHON, peers: ["pusher", "cent"] },
   { name: "AsyncApi", command: PYTHON, peers: ["cent.AsyncClient"] },
 ];
@@ -107,23 +107,24 @@ const printRow = (cells) => console.log(`| ${cells.join(" | ")} |`);
 async function compare({ name, command, peers }, { url, rows, rounds }) {
   const libraries = [name, ...peers].map((library) => new Library(library, command, url));
   console.log(`\n${name}\n`);
-  printRow(["call", "ours", "fastest other library", "its time", "ratio", "bound"]);
+  printRow(["call", "ours", "other library", "its time", "ratio", "bound"]);
   printRow(["---", "--:", "---", "--:", "--:", "--:"]);
   let keepsBounds = true;
   for (const row of rows) {
     const bound = row.bounds?.[name];
     const [ours, ...others] = await takeTurns(libraries, row, bound ? 3 * rounds : rounds);
     if (ours?.name !== name) continue;
-    const [best] = others.sort((a, b) => median(a.times) - median(b.times));
-    if (!best) {
-      printRow([row.name, microseconds(ours.times), "", "", "", ""]);
-      continue;
+    if (others.length === 0) printRow([row.name, microseconds(ours.times), "", "", "", ""]);
+    const fastestFirst = others.sort((a, b) => median(a.times) - median(b.times));
+    for (const other of fastestFirst) {
+      const ratio = median(ours.times.map((time, round) => time / Number(other.times[round])));
+      let verdict = "";
+      if (bound !== undefined && other === fastestFirst[0]) {
+        if (ratio > bound) keepsBounds = false;
+        verdict = `${bound.toFixed(1)}${ratio > bound ? " missed" : ""}`;
+      }
+      printRow([row.name, microseconds(ours.times), other.name, microseconds(other.times), ratio.toFixed(2), verdict]);
     }
-    const ratio = median(ours.times.map((time, round) => time / Number(best.times[round])));
-    const isMissed = bound !== undefined && ratio > bound;
-    if (isMissed) keepsBounds = false;
-    const verdict = `${bound?.toFixed(1) ?? ""}${isMissed ? " missed" : ""}`;
-    printRow([row.name, microseconds(ours.times), best.name, microseconds(best.times), ratio.toFixed(2), verdict]);
   }
   for (const library of libraries) library.stop();
   return keepsBounds;
