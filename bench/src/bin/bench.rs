@@ -51,9 +51,13 @@ struct Arguments {
     #[arg(long)]
     wingbeat: Option<PathBuf>,
     /// The servers that `notifications` and `handshakes` measure beside the builds of Wingbeat, separated by commas.
-    /// Default: all.
-    #[arg(long, value_delimiter = ',', ignore_case = true, value_parser = ["bun", "nchan", "socket.io", "floor"])]
+    /// Default: all except Sockudo, which cargo has to build first.
+    #[arg(long, value_delimiter = ',', ignore_case = true)]
+    #[arg(value_parser = ["bun", "nchan", "socket.io", "sockudo", "floor"])]
     beside: Vec<String>,
+    /// Path of the program `sockudo`, which `notifications` then measures too.
+    #[arg(long, conflicts_with_all = ["no_peers", "redis"])]
+    sockudo: Option<PathBuf>,
     /// In `notifications`, give each build of Wingbeat a Redis, and also measure that. Leaves out the other servers.
     #[arg(long, conflicts_with = "beside")]
     redis: bool,
@@ -100,6 +104,7 @@ fn main() -> ExitCode {
         app: arguments.app,
         wingbeat: arguments.wingbeat,
         beside: arguments.beside,
+        sockudo: arguments.sockudo,
         has_redis: arguments.redis,
         others: arguments.other,
         baseline: arguments.baseline,

@@ -142,3 +142,13 @@ pub(super) fn read_response(stream: &mut impl Read) -> io::Result<()> {
     }
     Ok(())
 }
+
+/// Like [`read_response`], for a server whose first frame can arrive together with the response. Leaves that frame unread.
+pub(super) fn read_response_only(stream: &mut TcpStream) -> io::Result<()> {
+    let mut input = [0; 1024];
+    let received = stream.peek(&mut input)?;
+    let end = input[..received].windows(4).position(|bytes| bytes == b"\r\n\r\n");
+    let head = &mut input[..4 + end.ok_or_else(|| Error::other("expected the whole response in one read"))?];
+    stream.read_exact(head)?;
+    check_response(head).map(drop)
+}

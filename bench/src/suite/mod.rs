@@ -108,8 +108,11 @@ pub struct Suite {
     pub app: Option<PathBuf>,
     /// The path of the program `wingbeat`. If `None`, cargo builds it.
     pub wingbeat: Option<PathBuf>,
-    /// The servers that [`Name::Notifications`] measures beside the builds of Wingbeat. Without names, it measures all.
+    /// The servers that [`Name::Notifications`] measures beside the builds of Wingbeat. Without names, it measures all
+    /// except Sockudo.
     pub beside: Vec<String>,
+    /// The path of the program `sockudo`, which [`Name::Notifications`] then measures too.
+    pub sockudo: Option<PathBuf>,
     /// Whether [`Name::Notifications`] measures only builds of Wingbeat, each with its own Redis.
     pub has_redis: bool,
     /// More servers to compare.

@@ -124,8 +124,7 @@ pub(super) fn build_peers() -> io::Result<Vec<Program>> {
 
 /// Builds a program of `bench/peers`, always in release mode for a fair comparison.
 pub(super) fn build_peer(bin: &str) -> io::Result<Program> {
-    let own = program_folder()?;
-    let target = own.parent().ok_or_else(|| Error::other("our own program lies nowhere"))?.join("peers");
+    let target = peers_folder()?;
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("peers/Cargo.toml");
     let mut command = cargo();
     command.args(["build", "--quiet", "--release", "--locked", "--bin", bin, "--manifest-path"]).arg(manifest);
@@ -135,6 +134,23 @@ pub(super) fn build_peer(bin: &str) -> io::Result<Program> {
         return Err(Error::other("the peers do not build; --no-peers leaves them out"));
     }
     Ok(Program::new(Kind::Peer, bin, target.join("release").join(bin)))
+}
+
+/// Installs the program of a package on crates.io, unless this version is already there. Returns its path.
+pub(super) fn install(package: &str, version: &str) -> io::Result<PathBuf> {
+    let root = peers_folder()?;
+    let mut command = cargo();
+    command.args(["install", "--quiet", "--locked", package, "--version", version, "--root"]).arg(&root);
+    announce(package);
+    if !command.status()?.success() {
+        return Err(Error::other(format!("cannot install {package} {version}")));
+    }
+    Ok(root.join("bin").join(package))
+}
+
+/// The folder for the programs of other projects.
+fn peers_folder() -> io::Result<PathBuf> {
+    Ok(program_folder()?.with_file_name("peers"))
 }
 
 /// Bun's binary in the package for this platform. npm's `bun` would need its install script to link to it.

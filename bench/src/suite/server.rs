@@ -46,6 +46,11 @@ impl Placement {
         Self { threads: 1, ..self }
     }
 
+    /// The number of server threads.
+    pub(super) fn threads(self) -> usize {
+        self.threads
+    }
+
     /// Moves this thread to the core of the load generator.
     pub(super) fn pin_generator(self) -> io::Result<()> {
         pin(&[self.generator])

@@ -12,7 +12,7 @@ use ring::hmac;
 use serde_json::{Value, json};
 use socket2::SockRef;
 
-use super::{API_KEY, JWT_SECRET, Protocol};
+use super::{API_KEY, JWT_SECRET, Protocol, pusher};
 use crate::load::target::Target;
 
 pub(super) const EVENT: &str = "notice";
@@ -97,13 +97,18 @@ impl Caller {
 
     pub(super) fn send(&mut self, notifications: &[Notification]) -> io::Result<()> {
         let messages = Vec::from_iter(notifications.iter().map(|notification| &*notification.message)).join(",");
+        let mut authorization = format!("Authorization: Bearer {API_KEY}\r\n");
         let (path, body) = match notifications {
+            _ if self.protocol == Protocol::Sockudo => {
+                authorization.clear();
+                pusher::request(notifications)
+            }
             [one] if self.protocol == Protocol::Nchan => (format!("/pub?topic={}", inbox(one.user)), messages),
             [_] => ("/api/broadcast".into(), messages),
             _ => ("/api/batch".into(), format!("{BATCH_START}{messages}]}}")),
         };
         let head = format!(
-            "POST {path} HTTP/1.1\r\nHost: localhost\r\n{}Authorization: Bearer {API_KEY}\r\n\
+            "POST {path} HTTP/1.1\r\nHost: localhost\r\n{}{authorization}\
              Content-Type: application/json\r\nContent-Length: {}\r\n\r\n",
             self.calls.headers(),
             body.len()
@@ -128,10 +133,12 @@ impl Caller {
         if matches!(self.calls, Calls::Curl | Calls::Requests) {
             self.stream = None;
         }
-        let sent = json!({ "sent": self.calls.messages() }).to_string();
+        let has_body =
+            |json: Value| response.starts_with(b"HTTP/1.1 200") && response[body] == *json.to_string().as_bytes();
         let is_confirmed = match self.protocol {
             Protocol::Nchan => response.starts_with(b"HTTP/1.1 201"),
-            _ => response.starts_with(b"HTTP/1.1 200") && response[body] == *sent.as_bytes(),
+            Protocol::Sockudo => has_body(pusher::confirmation(self.calls.messages())),
+            _ => has_body(json!({ "sent": self.calls.messages() })),
         };
         if is_confirmed {
             return Ok(());

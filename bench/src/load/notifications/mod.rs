@@ -4,6 +4,7 @@
 pub(crate) mod backend;
 mod handshakes;
 mod protocol;
+pub(crate) mod pusher;
 
 use std::io;
 use std::iter::repeat_n;

@@ -6,6 +6,7 @@ use std::net::TcpStream;
 use serde_json::json;
 
 use super::backend::{EVENT, Notification, inbox, token};
+use super::pusher;
 use crate::load::channels::SOCKET_PATH;
 use crate::load::phoenix::{Answer, join_frame_with};
 use crate::load::target::{Target, read_response};
@@ -25,6 +26,8 @@ pub enum Protocol {
     Nchan,
     /// The token is in the packet that connects. The server puts the client into its room.
     SocketIo,
+    /// The client subscribes to a private channel, with a signature for that channel and its socket.
+    Sockudo,
     /// The client sends the same request and join as to Wingbeat. The floor echoes the join, and then forwards the
     /// messages as the backend wrote them.
     Floor,
@@ -40,15 +43,20 @@ impl Protocol {
             stream.write_all(target.request(path).as_bytes())?;
             streams.push(stream);
         }
-        for (stream, (_, frame)) in streams.iter_mut().zip(&logins) {
-            if self == Self::SocketIo { read_opening(stream) } else { read_response(stream) }?;
+        for ((stream, (_, frame)), &user) in streams.iter_mut().zip(&logins).zip(users) {
+            match self {
+                Self::SocketIo => read_opening(stream)?,
+                Self::Sockudo => pusher::subscribe(stream, user)?,
+                _ => read_response(stream)?,
+            }
             stream.write_all(frame)?;
         }
         streams.iter_mut().zip(users).try_for_each(|(stream, &user)| self.check_login(stream, user))?;
         Ok(streams)
     }
 
-    /// Logs these users in at the same time, over streams that are already open. Does not support Socket.IO.
+    /// Logs these users in at the same time, over streams that are already open. Supports neither Socket.IO nor
+    /// Sockudo.
     pub(super) fn log_in_over<S: Read + Write>(
         self,
         target: &Target,
@@ -66,11 +74,12 @@ impl Protocol {
         streams.iter_mut().zip(users).try_for_each(|(stream, &user)| self.check_login(stream, user))
     }
 
-    /// The path of a user's request, and the first frame.
+    /// The path of a user's request, and the first frame if it is known beforehand.
     fn login(self, user: usize) -> (String, Vec<u8>) {
         let token = token(user);
         match self {
             Self::SocketIo => (SOCKET_IO_PATH.into(), packet(CONNECT, &json!({ "token": token }))),
+            Self::Sockudo => (pusher::socket_path(), Vec::new()),
             Self::Nchan => (format!("{NCHAN_PATH}&topic={}", inbox(user)), Vec::new()),
             _ => (format!("{SOCKET_PATH}&token={token}"), join_with_history(&inbox(user))),
         }
@@ -89,11 +98,15 @@ impl Protocol {
                 let answer = Answer::receive(stream)?;
                 answer.expect(json_after(CONNECT, &answer)["pid"].is_string())
             }
+            Self::Sockudo => {
+                let answer = Answer::receive(stream)?;
+                answer.expect(pusher::is_subscribed(&answer.message().unwrap_or_default(), user))
+            }
             Self::Wingbeat => check_join_with_history(stream, &inbox(user)),
         }
     }
 
-    /// Checks that `answer` is `notification`. Wingbeat and Socket.IO must add the position for a recovery.
+    /// Checks that `answer` is `notification`. A server with recovery must add the position for it.
     pub(super) fn check_delivery(self, answer: &Answer, notification: &Notification) -> io::Result<()> {
         let Notification { user, payload, message } = notification;
         answer.expect(match self {
@@ -103,6 +116,7 @@ impl Protocol {
                 let event = json_after(dialect::EVENT, answer);
                 event[0] == EVENT && event[1] == *payload && event[2].is_string()
             }
+            Self::Sockudo => pusher::is_delivery(&answer.message().unwrap_or_default(), notification),
             Self::Wingbeat => {
                 let event = answer.message().unwrap_or_default();
                 event[1].is_string() && event[2] == inbox(*user) && event[3] == EVENT && event[4] == *payload
@@ -139,7 +153,14 @@ mod tests {
     #[test]
     fn only_the_expected_notification_with_a_position_counts() {
         let (sent, next) = (Notification::new(1, 7), Notification::new(2, 7));
+        let pusher = |channel: &str, serial: Option<u64>| {
+            let data = sent.payload.to_string();
+            json!({ "event": EVENT, "channel": channel, "data": data, "stream_id": "a", "serial": serial }).to_string()
+        };
         for (protocol, text, is_valid) in [
+            (Protocol::Sockudo, pusher("private-inbox-000007", Some(1)), true),
+            (Protocol::Sockudo, pusher("private-inbox-000008", Some(1)), false),
+            (Protocol::Sockudo, pusher("private-inbox-000007", None), false),
             (Protocol::Floor, sent.message.clone(), true),
             (Protocol::Nchan, sent.message.clone(), true),
             (Protocol::Bun, json!([null, null, inbox(7), EVENT, sent.payload]).to_string(), true),

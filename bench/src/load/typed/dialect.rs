@@ -1,6 +1,6 @@
 //! The same joins, pushes and broadcasts in the protocols of Phoenix and Socket.IO.
 
-use std::io::{self, Error, Read, Write};
+use std::io::{self, Write};
 use std::net::TcpStream;
 
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::load::channels::{ECHO, SHOUT, SOCKET_PATH};
 use crate::load::frame::{Opcode, client_frame};
 use crate::load::phoenix::{Answer, ask, join_frame_with, push_frame};
-use crate::load::target::{Target, check_response};
+use crate::load::target::{Target, read_response_only};
 
 pub(crate) const SOCKET_IO_PATH: &str = "/socket.io/?EIO=4&transport=websocket";
 // The Ping and Pong packets of Engine.IO. The load must handle them, because socketioxide sends its first heartbeat
@@ -102,12 +102,7 @@ fn open_engine_io(target: &Target, index: usize) -> io::Result<TcpStream> {
 
 /// Reads the response to the upgrade, and the packet with which Engine.IO begins. The two can arrive together.
 pub(crate) fn read_opening(stream: &mut TcpStream) -> io::Result<()> {
-    let mut input = [0; 1024];
-    let received = stream.peek(&mut input)?;
-    let end = input[..received].windows(4).position(|bytes| bytes == b"\r\n\r\n");
-    let head = &mut input[..4 + end.ok_or_else(|| Error::other("expected the whole response in one read"))?];
-    stream.read_exact(head)?;
-    check_response(head)?;
+    read_response_only(stream)?;
     let open = Answer::receive(stream)?;
     open.expect(json_after("0", &open)["sid"].is_string())
 }

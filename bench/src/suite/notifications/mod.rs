@@ -1,9 +1,10 @@
-//! The standalone server beside Bun, Nchan, Socket.IO and the floor: users connect with a JWT, and get notifications
+//! The standalone server beside Bun, Nchan, Socket.IO, Sockudo and the floor: users log in, and get notifications
 //! through the HTTP API. Each cell starts new servers. They stay up and take short turns, so that a change of the
 //! machine's speed affects all alike.
 
 pub(super) mod handshakes;
 mod servers;
+mod sockudo;
 
 use std::io;
 use std::time::Duration;

@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{self, Error};
 use std::process::Command;
 
+use super::sockudo;
 use crate::load::notifications::{API_KEY, JWT_SECRET, Protocol};
 use crate::load::target::Target;
 use crate::process::CpuMeter;
@@ -51,6 +52,9 @@ pub(super) fn builds(suite: &Suite) -> io::Result<Vec<Contender>> {
 /// The other servers that the options select, and the floor.
 pub(super) fn others(suite: &Suite) -> io::Result<Vec<Contender>> {
     let mut all = peers(suite);
+    if let Some(path) = sockudo::selected(suite)? {
+        all.push(Contender::new(&Program::new(Kind::Peer, "Sockudo", path), &[], Protocol::Sockudo, suite));
+    }
     if is_selected("floor", suite) {
         let floor = Program::new(Kind::Floor, "floor", programs::build("floor", &[])?);
         all.push(Contender::new(&floor, &["--notifications"], Protocol::Floor, suite));
@@ -113,11 +117,16 @@ impl Contender {
     }
 
     fn start_as(&self, command: &mut Command, placement: Placement) -> io::Result<Running> {
-        if self.protocol == Protocol::Nchan {
-            let server =
-                start_nginx(command, self.certificate.as_ref(), placement).map_err(|error| self.blame(&error))?;
-            return Ok(Running { server, redis: None });
-        }
+        let server = match self.protocol {
+            Protocol::Nchan => start_nginx(command, self.certificate.as_ref(), placement),
+            Protocol::Sockudo => sockudo::start(command, placement),
+            _ => return self.start_like_wingbeat(command, placement),
+        };
+        Ok(Running { server: server.map_err(|error| self.blame(&error))?, redis: None })
+    }
+
+    /// Starts a server that reads Wingbeat's variables.
+    fn start_like_wingbeat(&self, command: &mut Command, placement: Placement) -> io::Result<Running> {
         command.env("WINGBEAT_JWT_SECRET", JWT_SECRET).env("WINGBEAT_API_KEY", API_KEY);
         command.env("WINGBEAT_API_RATE", API_RATE).env("NODE_ENV", "production").env("DO_NOT_TRACK", "1");
         if let Some(Certificate { chain, key }) = &self.certificate {
