@@ -27,6 +27,7 @@ pub(crate) fn run(workspace: &Workspace, profile: &str, arguments: &[String]) ->
         "browser-clients" => browser_clients(workspace),
         "packages" => sdk::bench_packages(workspace, options),
         "nodes" => nodes(workspace, profile, options),
+        "operations" => operations(workspace, profile, options),
         "guard" if options == ["--update"] => guard::update(workspace).map(|()| true),
         "guard" => guard::check(&workspace.verbose()).map(|_| true),
         _ => servers(workspace, profile, arguments),
@@ -46,11 +47,32 @@ fn servers(workspace: &Workspace, profile: &str, arguments: &[String]) -> Result
 
 /// Measures the standalone server with a backend in each language.
 fn answers(workspace: &Workspace, profile: &str, options: &[String]) -> Result<bool, Failure> {
+    sdk::bench_answers(workspace, &build_wingbeat(workspace, profile)?, options)
+}
+
+/// Measures the standalone server's other transports, presence states, catch-ups and revocations.
+fn operations(workspace: &Workspace, profile: &str, options: &[String]) -> Result<bool, Failure> {
+    let mut options = options.to_vec();
+    let wingbeat = match options.iter().position(|option| option == "--wingbeat") {
+        Some(index) if index + 1 < options.len() => {
+            options.remove(index);
+            std::path::absolute(options.remove(index))?
+        }
+        Some(_) => return Err(Failure("expected a path after --wingbeat".into())),
+        None => build_wingbeat(workspace, profile)?,
+    };
+    let mut node = workspace.command("node");
+    node.arg(workspace.root.join("bench/operations/run.js")).args(options).env("WINGBEAT_BINARY", wingbeat);
+    Ok(node.status()?.success())
+}
+
+/// Builds the program `wingbeat`, and returns its path.
+fn build_wingbeat(workspace: &Workspace, profile: &str) -> Result<PathBuf, Failure> {
     let build = ["build", "--quiet", "--profile", profile, "--package", "wingbeat-cli"];
     if !workspace.cargo(build).status()?.success() {
-        return Ok(false);
+        return Err(Failure("wingbeat does not build".into()));
     }
-    sdk::bench_answers(workspace, &folder(workspace, profile).join("wingbeat"), options)
+    Ok(folder(workspace, profile).join("wingbeat"))
 }
 
 /// Compares the browser client's CPU time per message with that of similar libraries.
