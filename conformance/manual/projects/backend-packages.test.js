@@ -92,7 +92,7 @@ test("the page of the backend packages", limit, async (t) => {
     await t.test(`${file} passes`, (t) => new Reader(t, folder, PAGE, {}).run(commands));
   }
   await t.test("the example for Django is from the team chat", () => {
-    const teamChat = readFileSync(new URL("../../../docs/guide/team-chat.md", import.meta.url), "utf8");
+    const teamChat = readFileSync(new URL("../../../examples/team-chat/chat/views.py", import.meta.url), "utf8");
     const lines = new Reader(t, folder, PAGE, {}).unused.find(isForDjango)?.code.trim().split("\n");
     assert.deepEqual(lines?.filter((line) => !teamChat.includes(line)), []);
   });

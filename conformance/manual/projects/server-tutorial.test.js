@@ -56,7 +56,8 @@ async function setUp(t, { language, file, install, start }) {
   const serve = reader.take("wingbeat serve");
   const startServer = () => reader.start(serve).untilListening();
   const server = await startServer();
-  reader.save("index.html");
+  const page = reader.adapt("index.html");
+  for (const line of reader.takeFile("index.html").split("\n")) assert.ok(page.includes(line), `the page lacks ${line}`);
   if (language === "python") reader.folder = clone;
   await reader.run(reader.take(install));
   reader.save(file);

@@ -1,4 +1,4 @@
-// Sets up the application of docs/guide/team-chat.md in target/django, with two nodes on Redis.
+// Sets up the application of examples/team-chat in target/django, with two nodes on Redis.
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
@@ -13,9 +13,9 @@ import { makeClone, Reader } from "../reader.js";
 /** @typedef {Awaited<ReturnType<typeof setUp>>} Site */
 
 const LOG = "info,wingbeat_channels::api=debug";
-const FILES = ["models.py", "authentication.py", "views.py", "urls.py", "tests.py", "templates/index.html"];
+const FILES_WITH_PORTS = ["chat/views.py", "chat/templates/index.html"];
 
-/** Follows the page until Django runs. @param {import("node:test").TestContext} t */
+/** Follows the README until Django runs. @param {import("node:test").TestContext} t */
 export async function setUp(t) {
   const parent = join(variable("WINGBEAT_TARGET"), "django");
   const folder = join(parent, "team-chat");
@@ -24,14 +24,14 @@ export async function setUp(t) {
   // The packages of an earlier run stay, because some disks take half a minute to delete Django's thousands of folders.
   for (const name of readdirSync(folder)) if (name !== ".venv") rmSync(join(folder, name), { recursive: true });
   const ports = { 4000: await holdPort(), 8000: await holdPort() };
-  const reader = new Reader(t, makeClone(parent), "team-chat.md", ports);
+  const reader = new Reader(t, makeClone(parent), "../../examples/team-chat/README.md", ports);
   // Python then compiles only the modules that it imports, and each only once, which saves seconds.
   delete process.env.PYTHONDONTWRITEBYTECODE;
   await reader.run(`export PIP_COMPILE=false\n${reader.take("pip install")}`);
   reader.save("config/settings.py");
   // The default hasher computes for a second, so a login on a busy machine would exceed the page's timeout.
   appendFileSync(join(folder, "config/settings.py"), 'PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]\n');
-  for (const file of FILES) reader.save(`chat/${file}`);
+  for (const file of FILES_WITH_PORTS) reader.adapt(file);
 
   const broker = await Broker.start(t, "redis");
   const serve = reader.take("wingbeat serve");

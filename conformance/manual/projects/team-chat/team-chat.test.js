@@ -1,4 +1,4 @@
-// Runs every block of docs/guide/team-chat.md, and changes nothing in them but the two ports and the password hasher.
+// Runs every block of examples/team-chat/README.md, and changes nothing but the two ports and the password hasher.
 // The test measures real time, so its step runs alone.
 
 import assert from "node:assert/strict";
