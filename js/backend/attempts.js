@@ -10,7 +10,7 @@ export class Attempts {
   #running = [];
   /** @type {Outcome[]} the outcomes that `next` has not returned yet */
   #outcomes = [];
-  /** @type {(() => void) | undefined} */
+  /** @type {((outcome?: Outcome) => void) | undefined} */
   #wake;
 
   /** @param {import("./transport.js").Transport} transport @param {import("./transport.js").ApiRequest} request */
@@ -32,10 +32,11 @@ export class Attempts {
   start() {
     const attempt = this.#transport.start(this.#request, (outcome) => {
       // Only the first report counts, and none after `abort`.
-      if (!this.#running.includes(attempt)) return;
-      this.#running = this.#running.filter((other) => other !== attempt);
-      this.#outcomes.push(outcome);
-      this.#wake?.();
+      const index = this.#running.indexOf(attempt);
+      if (index < 0) return;
+      this.#running.splice(index, 1);
+      if (this.#wake) this.#wake(outcome);
+      else this.#outcomes.push(outcome);
     });
     this.#running.push(attempt);
   }
@@ -49,10 +50,10 @@ export class Attempts {
   next(waitMs, isBackground = false) {
     return new Promise((resolve) => {
       if (this.#outcomes.length > 0) return resolve(this.#outcomes.shift());
-      const wake = () => {
+      const wake = (/** @type {Outcome | undefined} */ outcome) => {
         clearTimeout(timer);
         this.#wake = undefined;
-        resolve(this.#outcomes.shift());
+        resolve(outcome);
       };
       /** @type {any} a number in the web's APIs */
       const timer = setTimeout(wake, Math.max(0, Math.ceil(waitMs)));

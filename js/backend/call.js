@@ -47,6 +47,8 @@ export class Call {
   #isCutShort = false;
   /** Whether the call has got back time in which the process was blocked. */
   #wasStalled = false;
+  /** The upper bound of the pause after the present request's next failure. */
+  #longestPauseMs = FIRST_PAUSE_MS;
 
   /** @param {Link} link @param {CallRules} rules */
   constructor(link, rules) {
@@ -72,63 +74,81 @@ export class Call {
    * @param {import("./transport.js").ApiRequest} request
    */
   async send(request) {
-    const startedAt = performance.now();
-    if (startedAt >= this.deadline) throw timeoutFailure();
+    const { transport, outage, timeoutMs } = this.#link;
+    let now = performance.now();
+    if (now >= this.deadline) throw timeoutFailure();
     const isWrite = request.body !== undefined && !request.isRead;
-    const attempts = new Attempts(this.#link.transport, request);
+    const attempts = new Attempts(transport, request);
+    this.#longestPauseMs = FIRST_PAUSE_MS;
+    let retryAt = now + timeoutMs / 2;
     try {
-      const json = await this.#repeat(attempts, isWrite, startedAt);
-      this.wasSent = true;
-      this.maybeDone ||= isWrite;
-      return json;
+      attempts.start();
+      for (;;) {
+        const wakeAt = this.#mayRetryAt(retryAt) ? retryAt : this.deadline;
+        const outcome = await attempts.next(wakeAt - now);
+        if (outcome) outage.handleOutcome(outcome);
+        if (outcome && "json" in outcome) {
+          this.wasSent = true;
+          this.maybeDone ||= isWrite;
+          return outcome.json;
+        }
+        // The timer counts even if a test has frozen the clock.
+        now = Math.max(performance.now(), outcome ? now : wakeAt);
+        if (this.#isCutShort && !outage.isOn) this.#restoreTimeout();
+
+        if (outcome) {
+          retryAt = this.#planRetry(this.#handleError(outcome.error, isWrite), attempts, now);
+        } else if (now >= this.deadline) {
+          this.#handleDeadline(attempts, now, now - wakeAt);
+          retryAt = now + timeoutMs / 2;
+        } else if (now >= retryAt) {
+          // A silent connection makes the idle ones suspect, too.
+          if (attempts.isPending) transport.closeIdle?.();
+          attempts.start();
+          retryAt = now + timeoutMs / 2;
+        }
+      }
     } finally {
-      this.wasSent ||= attempts.isSent;
-      this.maybeDone ||= isWrite && attempts.isSent;
-      if (this.#isCutShort && attempts.isPending) this.#link.outage.probe(attempts);
-      else attempts.abort();
+      if (attempts.isPending) this.#abandon(attempts, isWrite);
     }
   }
 
-  /** @param {Attempts} attempts @param {boolean} isWrite @param {number} startedAt */
-  async #repeat(attempts, isWrite, startedAt) {
-    const { transport, outage, timeoutMs } = this.#link;
-    let longestPauseMs = FIRST_PAUSE_MS;
-    let now = startedAt;
-    let retryAt = now + timeoutMs / 2;
-    attempts.start();
-    for (;;) {
-      const wakeAt = this.#mayRetryAt(retryAt) ? retryAt : this.deadline;
-      const outcome = await attempts.next(wakeAt - now);
-      if (outcome) outage.handleOutcome(outcome);
-      if (outcome && "json" in outcome) return outcome.json;
-      // The timer counts even if a test has frozen the clock.
-      now = Math.max(performance.now(), outcome ? now : wakeAt);
-      if (this.#isCutShort && !outage.isOn) this.#restoreTimeout();
+  /** Stops waiting for the attempts that are still in flight. @param {Attempts} attempts @param {boolean} isWrite */
+  #abandon(attempts, isWrite) {
+    this.wasSent ||= attempts.isSent;
+    this.maybeDone ||= isWrite && attempts.isSent;
+    if (this.#isCutShort) this.#link.outage.probe(attempts);
+    else attempts.abort();
+  }
 
-      if (outcome) {
-        const failure = this.#handleError(outcome.error, isWrite);
-        retryAt = now + (failure.retryAfterMs ?? 0) + longestPauseMs * (1 - Math.random() / 2);
-        longestPauseMs = Math.min(2 * longestPauseMs, MAX_PAUSE_MS);
-        if (this.#mayRetryAt(retryAt) || attempts.isPending) continue;
-        const isTimeout = !failure.isFromHealthyServer && (failure.retryAfterMs ?? 0) < timeoutMs;
-        if (isTimeout) outage.handleTimeout();
-        throw failure;
-      } else if (now < this.deadline) {
-        if (now < retryAt) continue;
-        // A silent connection makes the idle ones suspect, too.
-        if (attempts.isPending) transport.closeIdle?.();
-        attempts.start();
-      } else if (now - wakeAt > STALL_MS && attempts.isPending && !this.#wasStalled) {
-        // The process could neither send nor read meanwhile, so the attempts get that time back.
-        this.#wasStalled = true;
-        this.deadline = now + Math.min(now - wakeAt, timeoutMs / 2);
-      } else {
-        transport.closeIdle?.();
-        outage.handleTimeout();
-        throw timeoutFailure();
-      }
-      retryAt = now + timeoutMs / 2;
+  /**
+   * Returns the time of the next attempt, or throws the failure if there is nothing left to wait for.
+   * @param {Failure} failure @param {Attempts} attempts @param {number} now
+   */
+  #planRetry(failure, attempts, now) {
+    const retryAt = now + (failure.retryAfterMs ?? 0) + this.#longestPauseMs * (1 - Math.random() / 2);
+    this.#longestPauseMs = Math.min(2 * this.#longestPauseMs, MAX_PAUSE_MS);
+    if (this.#mayRetryAt(retryAt) || attempts.isPending) return retryAt;
+    const isTimeout = !failure.isFromHealthyServer && (failure.retryAfterMs ?? 0) < this.#link.timeoutMs;
+    if (isTimeout) this.#link.outage.handleTimeout();
+    throw failure;
+  }
+
+  /**
+   * Throws a timeout, unless the process was blocked.
+   * @param {Attempts} attempts @param {number} now @param {number} lateMs how late the timer has fired
+   */
+  #handleDeadline(attempts, now, lateMs) {
+    const { transport, outage, timeoutMs } = this.#link;
+    if (lateMs > STALL_MS && attempts.isPending && !this.#wasStalled) {
+      // The process could neither send nor read meanwhile, so the attempts get that time back.
+      this.#wasStalled = true;
+      this.deadline = now + Math.min(lateMs, timeoutMs / 2);
+      return;
     }
+    transport.closeIdle?.();
+    outage.handleTimeout();
+    throw timeoutFailure();
   }
 
   /** An attempt in the last millisecond could not succeed. @param {number} time */

@@ -68,28 +68,13 @@ class _LoopSession:
         self._client: Client | None = None
 
     async def run(self, call: Call[Any]) -> None:
-        places = self._places[call.request.lane]
-        has_waited = places.locked()
-        async with places:
-            call.begin(now(), has_waited=has_waited)
-            await self._drive(call)
-
-    async def close(self) -> None:
-        """Takes all places, and so waits for the calls that came earlier."""
-        async with self._closing, contextlib.AsyncExitStack() as taken:
-            for lane, count in PLACES.items():
-                for _ in range(count):
-                    await taken.enter_async_context(self._places[lane])
-            if self._client:
-                self._client.close()
-                self._client = None
-        # The loop closes the sockets in its next turn.
-        await asyncio.sleep(0)
-
-    async def _drive(self, call: Call[Any]) -> None:
         waker = _Waker(self.loop)
         tasks: list[asyncio.Task[None]] = []
+        places = self._places[call.request.lane]
+        has_waited = places.locked()
+        await places.acquire()
         try:
+            call.begin(now(), has_waited=has_waited)
             while True:
                 attempt = call.poll(now())
                 if call.is_done:
@@ -107,8 +92,21 @@ class _LoopSession:
         finally:
             self._alarms.clear(waker)
             call.abandon()
+            places.release()
             if canceled := [task for task in tasks if task.cancel()]:
                 await asyncio.wait(canceled)
+
+    async def close(self) -> None:
+        """Takes all places, and so waits for the calls that came earlier."""
+        async with self._closing, contextlib.AsyncExitStack() as taken:
+            for lane, count in PLACES.items():
+                for _ in range(count):
+                    await taken.enter_async_context(self._places[lane])
+            if self._client:
+                self._client.close()
+                self._client = None
+        # The loop closes the sockets in its next turn.
+        await asyncio.sleep(0)
 
     def _client_for(self, attempt: Attempt) -> Client:
         client = self._client

@@ -34,6 +34,7 @@ class Client:
         self._connector = _Connector(tls)
         self._session = aiohttp.ClientSession(
             connector=self._connector,
+            headers=settings.headers,
             cookie_jar=aiohttp.DummyCookieJar(),
             auto_decompress=False,
             # The call keeps the time, and cancels the attempt.
@@ -56,17 +57,22 @@ class Client:
         request = attempt.request
         result: Response | NoResponse
         try:
-            async with self._session.request(
+            response = await self._session.request(
                 request.method,
                 _url(f"{self._settings.url}/api/{request.route}{request.query}"),
                 data=None if request.body is None else _Body(request.body),
-                headers=self._settings.headers(request),
+                headers=request.headers,
                 allow_redirects=False,
-            ) as response:
+            )
+            # A complete response has released its connection already. `async with` would do so twice more.
+            try:
                 body = bytearray()
                 while not response.content.at_eof() and len(body) <= MAX_RESPONSE_BYTES:
                     body += await response.content.readany()
-                result = Response(response.status, response.headers.get("Retry-After"), bytes(body))
+            finally:
+                if not response.closed:
+                    response.close()
+            result = Response(response.status, response.headers.get("Retry-After"), bytes(body))
         except Exception as error:  # noqa: BLE001 - No traceback may leave, because its frames have the API key.
             result = NoResponse.of(error)
         except BaseException as interrupt:

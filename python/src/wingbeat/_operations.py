@@ -41,6 +41,15 @@ class Request:
         return "GET" if self.body is None else "POST"
 
     @property
+    def headers(self) -> dict[str, str]:
+        headers = {}
+        if self.body is not None:
+            headers["Content-Type"] = "application/json"
+        if self.idempotency_key:
+            headers["Idempotency-Key"] = self.idempotency_key
+        return headers
+
+    @property
     def is_command(self) -> bool:
         """Whether it can change anything."""
         return self.body is not None and self.route != "answers"

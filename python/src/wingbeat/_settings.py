@@ -7,7 +7,6 @@ import urllib3
 
 from wingbeat._arguments import seconds, text, wrong_type
 from wingbeat._json import Encoder
-from wingbeat._operations import Request
 from wingbeat._secret import Hidden, secret_text
 
 # The server forgets an idempotency key after two minutes, and a retry may have to wait for the broker.
@@ -28,20 +27,17 @@ class Settings:
         key = secret_text("key", key)
         if not key or not all("!" <= character <= "~" for character in key):
             raise ValueError("key: expected visible ASCII characters, found none, a space or another character")
-        self._authorization = Hidden(f"Bearer {key}")
+        # Each request has these in addition to its own.
+        self.headers = {
+            "Authorization": Hidden(f"Bearer {key}"),
+            "User-Agent": "wingbeat-python",
+            "Accept-Encoding": "identity",
+        }
 
         self.timeout = seconds("timeout", timeout, MAX_TIMEOUT_SECONDS)
         if encoder is not None and not (isinstance(encoder, type) and issubclass(encoder, json.JSONEncoder)):
             raise wrong_type("encoder", "a subclass of json.JSONEncoder", encoder)
         self.encoder = encoder
-
-    def headers(self, request: Request) -> dict[str, str]:
-        headers = {"Authorization": self._authorization, "User-Agent": "wingbeat-python", "Accept-Encoding": "identity"}
-        if request.body is not None:
-            headers["Content-Type"] = "application/json"
-        if request.idempotency_key:
-            headers["Idempotency-Key"] = request.idempotency_key
-        return headers
 
 
 def _parse_url(url: str) -> urllib3.util.Url:

@@ -61,13 +61,14 @@ class Alarms:
     """Calls functions at times of the real clock. The timers of an event loop stop while a test freezes the time."""
 
     def __init__(self) -> None:
-        self._changed = threading.Condition(threading.Lock())
+        self._lock = threading.Lock()
+        self._changed = threading.Condition(self._lock)
         self._times: dict[Callable[[], object], float] = {}
         # When the thread looks at the alarms again. It is infinite while there is no thread.
         self._check_at = math.inf
 
     def set(self, function: Callable[[], object], at: float) -> None:
-        with self._changed:
+        with self._lock:
             if self._check_at == math.inf:
                 threading.Thread(target=self._run, name="wingbeat-alarms", daemon=True).start()
             self._times[function] = at
@@ -80,7 +81,7 @@ class Alarms:
         self._times.pop(function, None)
 
     def _run(self) -> None:
-        with self._changed:
+        with self._lock:
             while True:
                 self._changed.wait(self._check_at - now())
                 if not self._ring():

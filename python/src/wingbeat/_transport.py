@@ -70,7 +70,7 @@ class Transport:
             request.method,
             f"{self._settings.path}/api/{request.route}{request.query}",
             request.body,
-            self._settings.headers(request),
+            self._settings.headers | request.headers,
             redirect=False,
             assert_same_host=False,
             timeout=Timeout(connect=min(seconds, attempt.connect_seconds), read=seconds),

@@ -12,6 +12,7 @@ use wingbeat_base::{error_throttled, random_u64, wall_time, warn_throttled};
 
 use super::database::{Changes, Database, DatabaseError};
 use super::server_lock::ServerLock;
+use super::system::FileWatch;
 use super::{Exchange, NotStored, POLL_INTERVAL, StateFile, StoredUser, Unwritten};
 use crate::access::{Access, LateRemoval, Revocation, RevocationKey};
 use crate::history::{RevocationSource, now};
@@ -80,7 +81,7 @@ impl StateFile {
         let explain = |error: DatabaseError| format!("{}: {error}", path.display());
         let mut keeper = StateKeeper {
             path: std::path::absolute(path).map_err(|error| explain(error.into()))?,
-            exchange: Arc::default(),
+            exchange: Arc::new(Exchange { watch: FileWatch::new(), ..Exchange::default() }),
             pubsub: Arc::downgrade(pubsub),
             access: pubsub.access().clone(),
             cutoff: None,
@@ -164,6 +165,7 @@ impl StateKeeper {
     fn run(mut self) {
         loop {
             let mut work = self.wait_for_work();
+            let is_watched = self.exchange.watch.as_ref().is_some_and(|watch| watch.follow(&self.path));
             self.check_file();
             let result = self.store(&mut work);
             if work.has_left {
@@ -178,13 +180,33 @@ impl StateKeeper {
             if work.is_closed {
                 return;
             }
-            if self.read_at <= Instant::now()
-                && let Err(error) = self.read_revocations().and_then(|has_changed| self.read_users(has_changed))
-            {
-                self.handle_failed_read(&error);
-            }
+            let has_read = self.read_at <= Instant::now() && self.read();
             self.discard_checkpoint();
+            if is_watched
+                && has_read
+                && self.is_idle()
+                && let Some(watch) = &self.exchange.watch
+            {
+                watch.wait();
+            }
         }
+    }
+
+    /// Reads the changes of other servers. Returns whether that has succeeded.
+    fn read(&mut self) -> bool {
+        let result = self.read_revocations().and_then(|has_changed| self.read_users(has_changed));
+        result.inspect_err(|error| self.handle_failed_read(error)).is_ok()
+    }
+
+    /// Whether only a change to the file or a caller can bring new work.
+    fn is_idle(&self) -> bool {
+        let has_retry = self.failed_write.is_some() || self.discard_at.is_some();
+        // A commit to a write-ahead log leaves the file unchanged, and so does the crash of a server with users.
+        let may_have_log = match &self.database {
+            Some(database) => database.has_log().unwrap_or(true),
+            None => self.path.metadata().is_ok_and(|metadata| metadata.len() > 0),
+        };
+        !has_retry && !may_have_log && self.other_servers.is_empty() && self.exchange.unwritten.lock().is_empty()
     }
 
     fn wait_for_work(&self) -> Unwritten {

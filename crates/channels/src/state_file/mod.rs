@@ -5,8 +5,9 @@
 //! ```
 //!
 //! Callers only add their changes to a list. The keeper writes all that has gathered there in one transaction, so no
-//! worker waits for the disk, and concurrent calls share a flush. Several servers can use one file. Each keeper polls
-//! it for the revocations and the users of the others, and takes over the users of a server that has ended.
+//! worker waits for the disk, and concurrent calls share a flush. Several servers can use one file. Each keeper reads
+//! the revocations and the users of the others, and takes over the users of a server that has ended. It sleeps until
+//! the system reports a change to the file, and polls only where it cannot rely on such a report.
 //!
 //! The last server that stops also leaves a [`FinalCheckpoint`] of its histories. It is true only until a server runs
 //! again, so the next server deletes it before it uses it, and a running server deletes any that it finds.
@@ -20,6 +21,8 @@ mod database;
 mod keeper;
 #[cfg(feature = "state-file")]
 mod server_lock;
+#[cfg(feature = "state-file")]
+mod system;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -32,7 +35,8 @@ pub(crate) use self::checkpoint::FinalCheckpoint;
 use crate::access::{Revocation, RevocationKey};
 use crate::presence::PresenceKey;
 
-/// How often the keeper looks for the changes of other servers.
+/// How soon the keeper reads the changes of other servers: the time between two polls, or from a reported change to the
+/// read. Reading at once would often find a file that is half restored from a backup.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The handle to the keeper's thread, which ends when this is dropped; see the [module](self).
@@ -44,6 +48,9 @@ pub(crate) struct StateFile(Arc<Exchange>);
 struct Exchange {
     unwritten: Mutex<Unwritten>,
     has_work: Condvar,
+    /// An idle keeper waits here instead of for `has_work`.
+    #[cfg(feature = "state-file")]
+    watch: Option<system::FileWatch>,
     others: Mutex<OtherUsers>,
 }
 
@@ -99,11 +106,16 @@ impl StateFile {
             let stored = unwritten.revocations.entry(key.clone()).or_default();
             *stored = (*revocation).max(*stored);
         }
+        drop(unwritten);
+        self.0.end_sleep();
     }
 
     /// `None` removes a user.
     pub(crate) fn store_users(&self, users: Vec<(PresenceKey, Option<StoredUser>)>) {
-        self.0.unwritten.lock().users.extend(users);
+        if !users.is_empty() {
+            self.0.unwritten.lock().users.extend(users);
+            self.0.end_sleep();
+        }
     }
 
     /// Waits for up to `patience` until the disk has all earlier changes. They are written even if nobody waits.
@@ -134,7 +146,7 @@ impl StateFile {
         unwritten.waiters.retain(|waiter| !waiter.is_closed());
         unwritten.waiters.push(waiter);
         drop(unwritten);
-        self.0.has_work.notify_one();
+        self.0.notify();
         result
     }
 
@@ -145,6 +157,7 @@ impl StateFile {
     /// Hands this server's users over to the next server, after the next write.
     pub(crate) fn leave(&self) {
         self.0.unwritten.lock().has_left = true;
+        self.0.end_sleep();
     }
 }
 
@@ -155,7 +168,27 @@ async fn wait_for(result: oneshot::Receiver<Result<(), NotStored>>, patience: Du
     }
 }
 
+impl Exchange {
+    /// Makes the keeper look at its work now.
+    fn notify(&self) {
+        self.has_work.notify_one();
+        self.end_sleep();
+    }
+
+    /// Makes the keeper look at its work within [`POLL_INTERVAL`].
+    fn end_sleep(&self) {
+        #[cfg(feature = "state-file")]
+        if let Some(watch) = &self.watch {
+            watch.interrupt();
+        }
+    }
+}
+
 impl Unwritten {
+    fn is_empty(&self) -> bool {
+        !self.must_not_wait() && self.users.is_empty() && self.waiters.is_empty()
+    }
+
     /// Whether there is more than the changes of users.
     fn must_not_wait(&self) -> bool {
         self.is_urgent || self.has_left || self.is_closed || !self.revocations.is_empty()
@@ -165,6 +198,6 @@ impl Unwritten {
 impl Drop for StateFile {
     fn drop(&mut self) {
         self.0.unwritten.lock().is_closed = true;
-        self.0.has_work.notify_one();
+        self.0.notify();
     }
 }

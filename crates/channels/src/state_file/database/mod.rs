@@ -205,6 +205,11 @@ impl Database {
         Ok(is_other_file || is_older)
     }
 
+    /// Whether commits go to a write-ahead log.
+    pub(super) fn has_log(&self) -> Result<bool> {
+        has_log(&self.connection)
+    }
+
     /// Whether another server has written since the last call. The first call returns `true`.
     pub(super) fn has_changed(&mut self) -> Result<bool> {
         let version = self.connection.pragma_query_value(None, "data_version", |row| row.get(0))?;
