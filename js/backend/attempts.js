@@ -51,6 +51,8 @@ export class Attempts {
     return new Promise((resolve) => {
       if (this.#outcomes.length > 0) return resolve(this.#outcomes.shift());
       const wake = (/** @type {Outcome | undefined} */ outcome) => {
+        // Without `unref`, Node.js would discard its list of the timers with this delay, and rebuild it for the next call.
+        timer.unref?.();
         clearTimeout(timer);
         this.#wake = undefined;
         resolve(outcome);

@@ -95,7 +95,11 @@ function read(response, report) {
     finish("");
     response.destroy();
   });
-  response.on("end", () => finish(Buffer.concat(chunks, bytes).toString()));
+  response.on("end", () => {
+    // Most responses have one chunk, which needs no copy.
+    const body = chunks.length === 1 ? /** @type {Buffer} */ (chunks[0]) : Buffer.concat(chunks, bytes);
+    finish(body.toString());
+  });
 }
 
 async function fetchNothing() {

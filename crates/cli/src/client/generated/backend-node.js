@@ -115,7 +115,10 @@ function read(response, report) {
 		finish("");
 		response.destroy();
 	});
-	response.on("end", () => finish(Buffer.concat(chunks, bytes).toString()));
+	response.on("end", () => {
+		const body = chunks.length === 1 ? chunks[0] : Buffer.concat(chunks, bytes);
+		finish(body.toString());
+	});
 }
 async function fetchNothing() {
 	try {

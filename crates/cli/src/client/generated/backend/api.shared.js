@@ -878,20 +878,22 @@ var Attempts = class {
 	}
 	start() {
 		const attempt = this.#transport.start(this.#request, (outcome) => {
-			if (!this.#running.includes(attempt)) return;
-			this.#running = this.#running.filter((other) => other !== attempt);
-			this.#outcomes.push(outcome);
-			this.#wake?.();
+			const index = this.#running.indexOf(attempt);
+			if (index < 0) return;
+			this.#running.splice(index, 1);
+			if (this.#wake) this.#wake(outcome);
+			else this.#outcomes.push(outcome);
 		});
 		this.#running.push(attempt);
 	}
 	next(waitMs, isBackground = false) {
 		return new Promise((resolve) => {
 			if (this.#outcomes.length > 0) return resolve(this.#outcomes.shift());
-			const wake = () => {
+			const wake = (outcome) => {
+				timer.unref?.();
 				clearTimeout(timer);
 				this.#wake = void 0;
-				resolve(this.#outcomes.shift());
+				resolve(outcome);
 			};
 			const timer = setTimeout(wake, Math.max(0, Math.ceil(waitMs)));
 			this.#wake = wake;
@@ -921,6 +923,7 @@ var Call = class {
 	#beganAt = 0;
 	#isCutShort = false;
 	#wasStalled = false;
+	#longestPauseMs = FIRST_PAUSE_MS;
 	constructor(link, rules) {
 		this.#link = link;
 		this.#rules = rules;
@@ -936,56 +939,63 @@ var Call = class {
 		if (this.#isCutShort || expiresAt <= this.#beganAt) this.deadline = Math.min(this.deadline, expiresAt);
 	}
 	async send(request) {
-		const startedAt = performance.now();
-		if (startedAt >= this.deadline) throw timeoutFailure();
+		const { transport, outage, timeoutMs } = this.#link;
+		let now = performance.now();
+		if (now >= this.deadline) throw timeoutFailure();
 		const isWrite = request.body !== void 0 && !request.isRead;
-		const attempts = new Attempts(this.#link.transport, request);
+		const attempts = new Attempts(transport, request);
+		this.#longestPauseMs = FIRST_PAUSE_MS;
+		let retryAt = now + timeoutMs / 2;
 		try {
-			const json = await this.#repeat(attempts, isWrite, startedAt);
-			this.wasSent = true;
-			this.maybeDone ||= isWrite;
-			return json;
+			attempts.start();
+			for (;;) {
+				const wakeAt = this.#mayRetryAt(retryAt) ? retryAt : this.deadline;
+				const outcome = await attempts.next(wakeAt - now);
+				if (outcome) outage.handleOutcome(outcome);
+				if (outcome && "json" in outcome) {
+					this.wasSent = true;
+					this.maybeDone ||= isWrite;
+					return outcome.json;
+				}
+				now = Math.max(performance.now(), outcome ? now : wakeAt);
+				if (this.#isCutShort && !outage.isOn) this.#restoreTimeout();
+				if (outcome) retryAt = this.#planRetry(this.#handleError(outcome.error, isWrite), attempts, now);
+				else if (now >= this.deadline) {
+					this.#handleDeadline(attempts, now, now - wakeAt);
+					retryAt = now + timeoutMs / 2;
+				} else if (now >= retryAt) {
+					if (attempts.isPending) transport.closeIdle?.();
+					attempts.start();
+					retryAt = now + timeoutMs / 2;
+				}
+			}
 		} finally {
-			this.wasSent ||= attempts.isSent;
-			this.maybeDone ||= isWrite && attempts.isSent;
-			if (this.#isCutShort && attempts.isPending) this.#link.outage.probe(attempts);
-			else attempts.abort();
+			if (attempts.isPending) this.#abandon(attempts, isWrite);
 		}
 	}
-	async #repeat(attempts, isWrite, startedAt) {
+	#abandon(attempts, isWrite) {
+		this.wasSent ||= attempts.isSent;
+		this.maybeDone ||= isWrite && attempts.isSent;
+		if (this.#isCutShort) this.#link.outage.probe(attempts);
+		else attempts.abort();
+	}
+	#planRetry(failure, attempts, now) {
+		const retryAt = now + (failure.retryAfterMs ?? 0) + this.#longestPauseMs * (1 - Math.random() / 2);
+		this.#longestPauseMs = Math.min(2 * this.#longestPauseMs, MAX_PAUSE_MS);
+		if (this.#mayRetryAt(retryAt) || attempts.isPending) return retryAt;
+		if (!failure.isFromHealthyServer && (failure.retryAfterMs ?? 0) < this.#link.timeoutMs) this.#link.outage.handleTimeout();
+		throw failure;
+	}
+	#handleDeadline(attempts, now, lateMs) {
 		const { transport, outage, timeoutMs } = this.#link;
-		let longestPauseMs = FIRST_PAUSE_MS;
-		let now = startedAt;
-		let retryAt = now + timeoutMs / 2;
-		attempts.start();
-		for (;;) {
-			const wakeAt = this.#mayRetryAt(retryAt) ? retryAt : this.deadline;
-			const outcome = await attempts.next(wakeAt - now);
-			if (outcome) outage.handleOutcome(outcome);
-			if (outcome && "json" in outcome) return outcome.json;
-			now = Math.max(performance.now(), outcome ? now : wakeAt);
-			if (this.#isCutShort && !outage.isOn) this.#restoreTimeout();
-			if (outcome) {
-				const failure = this.#handleError(outcome.error, isWrite);
-				retryAt = now + (failure.retryAfterMs ?? 0) + longestPauseMs * (1 - Math.random() / 2);
-				longestPauseMs = Math.min(2 * longestPauseMs, MAX_PAUSE_MS);
-				if (this.#mayRetryAt(retryAt) || attempts.isPending) continue;
-				if (!failure.isFromHealthyServer && (failure.retryAfterMs ?? 0) < timeoutMs) outage.handleTimeout();
-				throw failure;
-			} else if (now < this.deadline) {
-				if (now < retryAt) continue;
-				if (attempts.isPending) transport.closeIdle?.();
-				attempts.start();
-			} else if (now - wakeAt > STALL_MS && attempts.isPending && !this.#wasStalled) {
-				this.#wasStalled = true;
-				this.deadline = now + Math.min(now - wakeAt, timeoutMs / 2);
-			} else {
-				transport.closeIdle?.();
-				outage.handleTimeout();
-				throw timeoutFailure();
-			}
-			retryAt = now + timeoutMs / 2;
+		if (lateMs > STALL_MS && attempts.isPending && !this.#wasStalled) {
+			this.#wasStalled = true;
+			this.deadline = now + Math.min(lateMs, timeoutMs / 2);
+			return;
 		}
+		transport.closeIdle?.();
+		outage.handleTimeout();
+		throw timeoutFailure();
 	}
 	#mayRetryAt(time) {
 		return time < Math.min(this.deadline, this.#beganAt + MAX_TIMEOUT_MS) - 1;
