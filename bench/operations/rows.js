@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { PATIENCE } from "../../conformance/kit/wait.js";
 import { api, inFlight, now, sign } from "../../conformance/server/standalone/server.js";
 import { longPolling, serverSentEvents, webSocket } from "./transports.js";
 
@@ -51,8 +52,9 @@ class Arrivals {
   /** Resolves after `count` more messages. @param {number} count @returns {Promise<void>} */
   expect(count) {
     this.#missing = count;
-    return new Promise((resolve) => {
+    return new Promise((resolve, reject) => {
       this.#resolve = resolve;
+      setTimeout(() => reject(new Error(`expected ${count} messages, but ${this.#missing} are missing`)), PATIENCE).unref();
     });
   }
 
@@ -118,9 +120,11 @@ async function connects(server, topicCount, { connect }) {
 async function presenceStates(server, members) {
   const arrivals = new Arrivals();
   let serial = 0;
-  /** @param {string} event @param {any} diff */
-  const onMessage = (event, diff) => {
-    if (event === "presence_diff" && diff.joins[serial % members]?.metas[0].phx_state?.serial === serial) arrivals.add();
+  /** @param {string} event @param {any} payload */
+  const onMessage = (event, payload) => {
+    // During the warm-up, a member may still be waiting for its first list, which then has the change.
+    const users = event === "presence_diff" ? payload.joins : payload;
+    if (users[serial % members]?.metas[0].phx_state?.serial === serial) arrivals.add();
   };
   const clients = await connectAll(members, (sub) => webSocket(server, { token: sign({ sub }), topics: ["team:all"], onMessage }));
   const run = async () => {

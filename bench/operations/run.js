@@ -3,7 +3,6 @@
 // Each cell has its own server. The servers of a row take short turns, and a ratio is the median over the rounds, so a
 // change in the machine's speed affects all of them alike.
 
-import { execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
@@ -70,7 +69,6 @@ const { values } = parseArgs({ options: { only: { type: "string", default: "" },
 const rows = ROWS.filter(({ name }) => name.includes(values.only));
 if (rows.length === 0 || !(Number(values.rounds) >= 1)) throw new Error(USAGE);
 
-execFileSync("taskset", ["--all-tasks", "--cpu-list", "--pid", "1", String(process.pid)]);
 console.log("| CPU time in µs (ratio to the first variant) | variant | sizes | small | large | large / small |");
 console.log("|---|---|---|--:|--:|--:|");
 for (const row of rows) await measure(row, Number(values.rounds));

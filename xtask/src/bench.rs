@@ -61,9 +61,10 @@ fn operations(workspace: &Workspace, profile: &str, options: &[String]) -> Resul
         Some(_) => return Err(Failure("expected a path after --wingbeat".into())),
         None => build_wingbeat(workspace, profile)?,
     };
-    let mut node = workspace.command("node");
-    node.arg(workspace.root.join("bench/operations/run.js")).args(options).env("WINGBEAT_BINARY", wingbeat);
-    Ok(node.status()?.success())
+    // The servers have core 0.
+    let mut node = workspace.command("taskset");
+    node.args(["--cpu-list", "1", "node"]).arg(workspace.root.join("bench/operations/run.js"));
+    Ok(node.args(options).env("WINGBEAT_BINARY", wingbeat).status()?.success())
 }
 
 /// Builds the program `wingbeat`, and returns its path.

@@ -130,7 +130,8 @@ impl Caller {
     pub(super) fn check_response(&mut self) -> io::Result<()> {
         let stream = self.stream.as_mut().ok_or(ErrorKind::NotConnected)?;
         let (response, body) = read_message(stream)?;
-        if matches!(self.calls, Calls::Curl | Calls::Requests) {
+        // Sockudo closes the connection after each response of its API, and has no option against that.
+        if matches!(self.calls, Calls::Curl | Calls::Requests) || self.protocol == Protocol::Sockudo {
             self.stream = None;
         }
         let has_body =
