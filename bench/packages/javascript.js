@@ -61,10 +61,11 @@ function nodeHttp() {
   const post = (body) =>
     new Promise((resolve, reject) => {
       const outgoing = request(options, (response) => {
-        /** @type {Buffer[]} */
-        const chunks = [];
-        response.on("data", (chunk) => chunks.push(chunk));
-        response.on("end", () => resolve(JSON.parse(Buffer.concat(chunks).toString())));
+        let text = "";
+        response.on("data", (chunk) => {
+          text += chunk.toString();
+        });
+        response.on("end", () => resolve(JSON.parse(text)));
       });
       outgoing.on("error", reject).end(JSON.stringify(body));
     });

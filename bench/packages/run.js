@@ -24,8 +24,11 @@ const TURN_MS = 100;
 
 const WARM_UP_MS = 200;
 
-/** V8 is still compiling after 5,000 requests, so a row with a bound warms up with this many calls. */
-const WARM_UP_CALLS = 10_000;
+/** V8 is still compiling after 15,000 requests, so a row with a bound warms up with this many calls. */
+const WARM_UP_CALLS = 20_000;
+
+/** The libraries also take turns while they warm up, because V8 discards optimized code in a process that is idle for seconds. */
+const WARM_UP_TURNS = 10;
 
 /** Fewer batches suffice, because each has many messages. */
 const WARM_UP_BATCHES = 3000;
@@ -80,10 +83,12 @@ const median = (values) => [...values].sort((a, b) => a - b)[values.length >> 1]
 async function takeTurns(libraries, row, rounds) {
   /** @type {{ library: Library, times: number[] }[]} */
   const results = [];
-  const warmUpCalls = row.call === "batch" ? WARM_UP_BATCHES : WARM_UP_CALLS;
   for (const library of libraries) {
-    const time = await library.measure(row, WARM_UP_MS, row.bounds ? warmUpCalls : 1);
-    if (time !== null) results.push({ library, times: [] });
+    if ((await library.measure(row, WARM_UP_MS)) !== null) results.push({ library, times: [] });
+  }
+  const warmUpCalls = row.call === "batch" ? WARM_UP_BATCHES : WARM_UP_CALLS;
+  for (let turn = 0; row.bounds && turn < WARM_UP_TURNS; turn++) {
+    for (const { library } of results) await library.measure(row, 0, warmUpCalls / WARM_UP_TURNS);
   }
   for (let round = 0; round < rounds; round++) {
     for (const { library, times } of round % 2 === 0 ? results : [...results].reverse()) {
