@@ -9,7 +9,7 @@ use wingbeat_client::{
 
 /// The timeout for answers. It is long, because a suite may first write its reports, or run a long case with another
 /// client.
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Test suites send messages of 16 MiB in one frame, and of 4 MiB in fragments of 64 bytes.
 const LIMITS: Limits =

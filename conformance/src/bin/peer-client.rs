@@ -279,7 +279,7 @@ fn messages() -> Vec<OwnedMessage> {
     let text = |size: usize| {
         let words = ["größe ", "水 ", "κόσμε ", "🐦 ", "hello ", "wing ", "beat ", "and ", "the ", "a ", "river "];
         let whole: String = noise(size).into_iter().map(|byte| words[usize::from(byte) % words.len()]).collect();
-        let border = (0..=size).rev().find(|&at| whole.is_char_boundary(at)).unwrap_or_default();
+        let border = whole.floor_char_boundary(size);
         OwnedMessage::Text(whole[..border].to_owned())
     };
     let bytes = |size| OwnedMessage::Binary(vec![7; size]);

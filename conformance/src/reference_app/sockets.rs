@@ -81,7 +81,7 @@ pub(super) struct AuthSocket {
 }
 
 /// Two weeks.
-const MAX_AGE: Duration = Duration::from_secs(1_209_600);
+const MAX_AGE: Duration = Duration::from_hours(14 * 24);
 
 /// The salt of the tokens, which names their purpose.
 pub(super) const SALT: &str = "user socket";

@@ -19,7 +19,7 @@ pub(crate) type Outcome = Result<(), Box<dyn Error + Send + Sync>>;
 pub(crate) type Burst = Vec<Bytes>;
 
 /// Longer than any schedule.
-const NEVER: Duration = Duration::from_secs(3600);
+const NEVER: Duration = Duration::from_hours(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Client {

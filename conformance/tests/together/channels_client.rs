@@ -1,5 +1,6 @@
 //! Tests the channels client with our own server, over both transports and in both protocol versions.
 
+use std::assert_matches;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -84,7 +85,7 @@ async fn a_room_from_join_to_leave() {
         assert!(socket.ping().await.unwrap() <= before.elapsed());
         // The channel crashes, and the client joins it again.
         let crashed = room.push("crash", json!({})).await;
-        assert!(matches!(crashed, Err(PushError::Lost)), "{crashed:?}");
+        assert_matches!(crashed, Err(PushError::Lost));
         assert_eq!(room.push("echo", json!({ "n": 9 })).parse::<Echo>().await.unwrap(), Echo { n: 9 });
         room.leave().await.unwrap();
         assert!(matches!(room.push("echo", json!({})).await, Err(PushError::Closed)));
@@ -124,7 +125,7 @@ async fn bytes_go_both_ways() {
         let bytes = || Payload::Binary(Bytes::from_static(b"\0\xff{[\n"));
         let answer = room.push("bin", bytes()).await;
         if is_first {
-            assert!(matches!(answer, Err(PushError::Encode(_))), "{answer:?}");
+            assert_matches!(answer, Err(PushError::Encode(_)));
             continue;
         }
         assert_eq!(answer.unwrap().as_binary().unwrap(), bytes().as_binary().unwrap());
@@ -286,7 +287,7 @@ async fn a_renewal_with_other_rights_reconnects_and_keeps_the_unsent_pushes() {
 async fn connect_gets_the_authorization_field_of_the_client() {
     let app = App::start();
     for (_, options) in ways() {
-        let field = format!("Bearer {}", token_for(Duration::from_secs(3600)));
+        let field = format!("Bearer {}", token_for(Duration::from_hours(1)));
         let connect = ConnectOptions::default().with_header("authorization".parse().unwrap(), field.parse().unwrap());
         joined(&app.connect("/expiring_socket", options.with_connect(connect)), "room:lobby").await;
     }

@@ -122,7 +122,7 @@ pub async fn idle_timeout<T>(
 /// `from + wait`, without an overflow for very long durations.
 #[inline]
 pub fn deadline_after(from: Instant, wait: Duration) -> Instant {
-    const LIFETIME: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+    const LIFETIME: Duration = Duration::from_hours(100 * 365 * 24);
     from + wait.min(LIFETIME)
 }
 

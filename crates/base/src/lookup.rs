@@ -141,7 +141,7 @@ mod tests {
         // The resolver of the system refuses both names.
         let host = "slow..invalid";
         let addresses = vec!["127.0.0.7:9".parse().unwrap()];
-        let until = Instant::now() + Duration::from_secs(3_600);
+        let until = Instant::now() + Duration::from_hours(1);
         RESOLVER.slow_answers.lock().push(SlowAnswer {
             host: host.into(),
             port: 9,

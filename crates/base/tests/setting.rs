@@ -11,9 +11,9 @@ const KEY: &str = "9f2c41d07be35a68c1f04e9d2b7a6583";
 #[test]
 fn a_time_has_many_spellings() {
     for text in ["3600", "+3600", "3600.", "3.6e3", "1h", "1 H\r", "60m", "60min", "3600000ms", "3600000000µs"] {
-        assert_eq!(duration(text), Some(Duration::from_secs(3_600)), "{text}");
+        assert_eq!(duration(text), Some(Duration::from_hours(1)), "{text}");
     }
-    assert_eq!(duration(".5d"), Some(Duration::from_secs(43_200)));
+    assert_eq!(duration(".5d"), Some(Duration::from_hours(12)));
     for text in ["", "s", "-1", "1M", "1w", "1,5s", "1h30m", "inf", "inf s", "NaN s", "1e40", "\"1h\"", "1h # long"] {
         assert_eq!(duration(text), None, "{text}");
     }

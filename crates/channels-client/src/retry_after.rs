@@ -10,7 +10,7 @@ use crate::state::ConnectionEnd;
 use crate::system;
 
 /// The longest delay before a retry that a server can ask for. A wrong header must not keep clients away for days.
-const MAX_RETRY_AFTER: Duration = Duration::from_secs(60 * 60);
+const MAX_RETRY_AFTER: Duration = Duration::from_hours(1);
 
 /// The delay that the server asked for when it refused an attempt to connect.
 pub(crate) fn of_error(error: &SocketError) -> Option<Duration> {

@@ -1,5 +1,6 @@
 //! Tests what follows a `reauth` whose first attempt fails, and the wait for its token, with a paused clock.
 
+use std::assert_matches;
 use std::future::pending;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -193,7 +194,7 @@ async fn a_disconnect_ends_the_wait_and_no_connection_uses_the_cache_afterwards(
         socket.disconnect().await;
     };
     let (_, renewed, ()) = tokio::join!(biased; socket.reauth(), socket.renewed(), log_out);
-    assert!(matches!(renewed, Err(PushError::Disconnected)), "{renewed:?}");
+    assert_matches!(renewed, Err(PushError::Disconnected));
     socket.reconnect();
     tokio::join!(socket.renewed(), server.accept()).0.unwrap();
     assert_eq!(*calls.lock().unwrap(), [false, true, true, true, true]);

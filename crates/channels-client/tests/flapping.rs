@@ -14,7 +14,7 @@ use wingbeat_websocket::Received;
 
 use crate::support::{self, Client, Server, connect};
 
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 // The client's defaults: `ClientSocketOptions::timeout` and `max_buffered_pushes`.
 const TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_BUFFERED: usize = 100;

@@ -1,5 +1,6 @@
 //! Tests the client with a full send buffer.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use futures_util::future::OptionFuture;
@@ -65,7 +66,7 @@ async fn pushes_that_waited_for_the_join_do_not_overtake_a_refused_one() {
     let first = client.expect("say").await;
     client.reply(&first, "ok", json!({})).await;
     let answers = futures_util::future::join_all(pushes).await;
-    assert!(matches!(answers[..], [Ok(_), Err(PushError::BufferFull), Err(PushError::BufferFull)]), "{answers:?}");
+    assert_matches!(answers[..], [Ok(_), Err(PushError::BufferFull), Err(PushError::BufferFull)]);
     client.expect("phx_join").await;
 }
 

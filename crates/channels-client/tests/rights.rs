@@ -95,7 +95,7 @@ async fn a_join_that_stays_refused_calls_the_backend_rarely_and_tries_again_afte
             answer(&mut client, "phx_join", "error").await;
         }
     };
-    let (joined, _) = tokio::join!(channel.join(), timeout(Duration::from_secs(3600), refuse));
+    let (joined, _) = tokio::join!(channel.join(), timeout(Duration::from_hours(1), refuse));
     assert!(matches!(joined, Err(PushError::Refused { .. })));
     assert_eq!(logins.calls().len(), 2);
     assert!((14..=20).contains(&tickets.calls().len()), "{:?}", tickets.calls());
@@ -117,7 +117,7 @@ async fn a_function_that_keeps_failing_is_called_less_and_less_often() {
         ready(Err::<Value, _>("403"))
     });
     assert!(matches!(channel.join().await, Err(PushError::Params(_))));
-    sleep(Duration::from_secs(3600)).await;
+    sleep(Duration::from_hours(1)).await;
     assert!((25..50).contains(&calls.len()), "{}", calls.len());
 }
 
@@ -291,7 +291,7 @@ async fn a_sleep_between_two_failures_of_a_function_does_not_count_as_an_outage(
         ready(Err::<Value, _>("offline"))
     });
     assert!(matches!(channel.join().await, Err(PushError::Params(_))));
-    advance(Duration::from_secs(3600)).await;
+    advance(Duration::from_hours(1)).await;
     // The second rejoin has a delay of 2 s, and the pause adds 2 to 2.5 s.
     sleep(Duration::from_secs(5)).await;
     assert_eq!(calls.len(), 3);

@@ -2,6 +2,7 @@
 //! `conformance/protocols/rows/clients.tsv` needs a test with its id in the name, such as `cl_j9`. Some of these tests
 //! are in `src/session/tests.rs`.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -314,7 +315,7 @@ async fn dropping_a_channel_leaves_it_and_dropping_all_disconnects() {
     drop(other);
     client.expect("phx_leave").await;
     let closed = client.0.recv().await;
-    assert!(matches!(&closed, Some(Received::Close(Some(frame))) if frame.code() == CloseCode::NORMAL), "{closed:?}");
+    assert_matches!(&closed, Some(Received::Close(Some(frame))) if frame.code() == CloseCode::NORMAL);
 }
 
 #[tokio::test(start_paused = true)]

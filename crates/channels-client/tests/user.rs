@@ -1,6 +1,7 @@
 //! Tests that a socket follows its user, with a paused clock. The browser client has the same tests in `user.test.js`.
 //! A token is its user's name.
 
+use std::assert_matches;
 use std::convert::Infallible;
 use std::future::ready;
 use std::sync::{Arc, Mutex};
@@ -105,8 +106,8 @@ async fn the_pushes_of_the_former_user_fail_and_are_never_sent_for_the_next_user
         application.socket.reauth(),
         refuse(&mut bob, "reauth", "other user")
     );
-    assert!(matches!(buffered, Err(PushError::UserChanged)), "{buffered:?}");
-    assert!(matches!(renewed, Err(PushError::UserChanged)), "{renewed:?}");
+    assert_matches!(buffered, Err(PushError::UserChanged));
+    assert_matches!(renewed, Err(PushError::UserChanged));
     let script = async {
         let mut cleo = server.accept().await;
         cleo.accept_join().await;
@@ -129,7 +130,7 @@ async fn after_a_logout_that_leaves_and_disconnects_the_next_user_connects_witho
     socket.reconnect();
     server.accept().await.expect("heartbeat").await;
     let buffered = buffered.await;
-    assert!(matches!(buffered, Err(PushError::Closed)), "{buffered:?}");
+    assert_matches!(buffered, Err(PushError::Closed));
     assert_eq!(application.calls(), [false, true]);
 }
 
@@ -182,7 +183,7 @@ async fn a_cached_token_does_not_take_the_place_of_the_newest_one() {
         bob.reply(&reauth, "error", refusal("other user")).await;
     };
     let (renewed, ()) = tokio::join!(application.socket.reauth(), script);
-    assert!(matches!(renewed, Err(PushError::UserChanged)), "{renewed:?}");
+    assert_matches!(renewed, Err(PushError::UserChanged));
 }
 
 #[tokio::test(start_paused = true)]
@@ -194,7 +195,7 @@ async fn an_invalid_token_and_credentials_without_an_id_keep_the_connection() {
         bob.reply(&reauth, "error", refusal).await;
         bob.expect("heartbeat").await;
         let seen = application.seen();
-        assert!(matches!(&seen[..], [error] if error.starts_with("cannot renew the socket")), "{seen:?}");
+        assert_matches!(&seen[..], [error] if error.starts_with("cannot renew the socket"));
     }
 }
 
@@ -220,6 +221,6 @@ async fn a_function_that_alternates_between_two_users_gets_the_growing_delays_of
             }
         }
     };
-    let _ = timeout(Duration::from_secs(600), script).await;
+    let _ = timeout(Duration::from_mins(10), script).await;
     assert!((2..=600 / 4).contains(&connections), "{connections} connections");
 }

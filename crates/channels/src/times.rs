@@ -28,7 +28,7 @@ pub(crate) const NODE_GONE_AFTER: Duration = Duration::from_secs(35);
 pub(crate) const REMOVALS_GONE_AFTER: Duration = Duration::from_secs(45);
 /// The longest time without a broker after which a node still gets the logouts and kicks that it has missed, and the
 /// broadcasts from SQL.
-pub(crate) const MAX_OUTAGE: Duration = Duration::from_secs(5 * 60);
+pub(crate) const MAX_OUTAGE: Duration = Duration::from_mins(5);
 
 // Presence. These are the defaults of `ReplicationOptions`.
 
@@ -60,7 +60,7 @@ pub const ROOMS_GONE_AFTER: Duration = Duration::from_secs(11);
 
 /// After the last announcement of a history, the shared log still keeps space for it for its age limit plus this time,
 /// because the nodes that have the history may come back.
-pub(crate) const HISTORY_GONE_AFTER: Duration = Duration::from_secs(30 * 60);
+pub(crate) const HISTORY_GONE_AFTER: Duration = Duration::from_mins(30);
 
 const _: () = {
     // One late renewal causes no doubt, and one without an answer does not cost the lease.

@@ -2,6 +2,7 @@
 //! as the order of broadcasts. Each row of `conformance/protocols/rows/channels.tsv` needs a test with its id in the
 //! name, such as `ch_p7`.
 
+use std::assert_matches;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -119,7 +120,7 @@ fn ch_a11_p16_a_closed_adapter_is_an_error_for_callers_that_ask_for_it() {
     let mut client = node.join("room:a");
     adapter.shutdown();
     let sent = node.handle.broadcast("room:a", "news", json!({}));
-    assert!(matches!(sent, Err(BroadcastError::Adapter(AdapterError::Closed))), "{sent:?}");
+    assert_matches!(sent, Err(BroadcastError::Adapter(AdapterError::Closed)));
     // A channel gets the adapter's error only if it uses a method that returns it. The members on this node get the
     // broadcast anyway.
     client.check(

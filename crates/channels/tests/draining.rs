@@ -119,7 +119,7 @@ async fn ch_r25_the_defaults_are_those_of_phoenix() {
     assert_eq!(options, options.clone().with_batches(10_000, Duration::from_secs(2)));
     assert_eq!(options, options.clone().with_shutdown(Duration::from_secs(30)));
     let (endpoint, sockets, seen) = endpoint(Drainer::new(options), 3).await;
-    endpoint.drain(Drain::default().with_batches(1, Duration::from_secs(3600))).await;
+    endpoint.drain(Drain::default().with_batches(1, Duration::from_hours(1))).await;
     assert_eq!(seen.rounds(), [(3, 3, 1, 1)], "the mount's own steps count");
     assert_eq!(codes(&sockets).await, [1012; 3]);
 }
@@ -145,7 +145,7 @@ async fn ch_r25_shutdown_limits_the_time_of_all_batches() {
         DrainOptions::default().with_batches(1, Duration::from_secs(60)).with_shutdown(Duration::from_secs(10));
     let (endpoint, sockets, seen) = endpoint(Drainer::new(options), 4).await;
     let begun = Instant::now();
-    endpoint.drain(Drain::default().with_within(Duration::from_secs(3600))).await;
+    endpoint.drain(Drain::default().with_within(Duration::from_hours(1))).await;
     let took = begun.elapsed();
     assert!(took >= Duration::from_secs(5) && took < Duration::from_secs(6), "{took:?}");
     assert_eq!(seen.rounds(), [(1, 4, 1, 4), (3, 4, 2, 4)]);

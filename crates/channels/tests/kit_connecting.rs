@@ -33,7 +33,7 @@ impl Channel for Sleepy {
     type In = RawEvent;
 
     async fn join(_: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
-        cx.set_timeout(Duration::from_secs(300));
+        cx.set_timeout(Duration::from_mins(5));
         Ok(Self.into())
     }
 
@@ -73,7 +73,7 @@ async fn only_a_client_with_heartbeats_outlasts_the_idle_timeout() {
     let (_, room) = beating.join("room", json!({})).await.expect("admitted");
     assert_push!(room, "away", {}, within = Duration::from_secs(301));
     assert_eq!(silent.close_code().map(u16::from), Some(1002));
-    tokio::time::advance(Duration::from_secs(3600)).await;
+    tokio::time::advance(Duration::from_hours(1)).await;
     endpoint.run(tokio::time::sleep(Duration::from_secs(1))).await;
     assert_eq!(beating.close_code(), None, "the clock may also jump");
 }

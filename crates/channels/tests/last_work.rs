@@ -121,7 +121,7 @@ async fn drain(endpoint: &TestEndpoint, database: &Database) -> (Vec<String>, u6
     let begun = Instant::now();
     endpoint.drain(Drain::default()).await;
     let (rows, took) = (database.rows(), begun.elapsed());
-    sleep(Duration::from_secs(3600)).await;
+    sleep(Duration::from_hours(1)).await;
     assert_eq!(database.rows(), rows, "work has gone on after the drain");
     (rows, took.as_secs())
 }
@@ -200,7 +200,7 @@ async fn queued_events_of_a_client_that_was_logged_out_are_not_handled() {
 
 #[tokio::test(start_paused = true)]
 async fn trackers_get_the_last_leaves_without_waiting_for_windows_or_lingering() {
-    let (database, hour) = (Database::default(), Duration::from_secs(3600));
+    let (database, hour) = (Database::default(), Duration::from_hours(1));
     let options = PresenceOptions::new().with_linger(hour).with_window(Duration::from_secs(10));
     let endpoint = endpoint(&database).with_presence("tracked:*", options).with_tracker("tracked:*", database.clone());
     let endpoint = TestEndpoint::start(endpoint);

@@ -4,6 +4,7 @@
 
 mod deploys;
 
+use std::assert_matches;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -386,7 +387,7 @@ async fn messages_about_presences_are_only_for_nodes() {
     until(&[&a, &b], &b, &["alice"], secs(5)).await;
     assert!(heard.try_recv().unwrap().is_none(), "what nodes say of presences is for nobody else");
     let forged = a.endpoint.handle().broadcast("phx_presence:0", "phx_presence", Payload::Binary(Bytes::new()));
-    assert!(matches!(forged, Err(BroadcastError::Reserved("phx_presence"))), "{forged:?}");
+    assert_matches!(forged, Err(BroadcastError::Reserved("phx_presence")));
     // Invalid messages, which may come from a broker that others can write to.
     let inbound = net.adapter("b").inbound().clone();
     let payloads: [&[u8]; 5] =

@@ -188,7 +188,7 @@ fn ch_r13_duplicate_join_while_a_callback_waits() {
 
 #[test]
 fn a_join_behind_a_leave_waits_for_the_pushes_before_that_leave() {
-    let server = serve_with(2, MountOptions::default().with_shutdown_grace(Duration::from_secs(3600)));
+    let server = serve_with(2, MountOptions::default().with_shutdown_grace(Duration::from_hours(1)));
     let mut client = server.connect();
     client.join("1", "room:a");
     client.check(r#"["1","2","room:a","slow_echo",{}]"#, &[]);

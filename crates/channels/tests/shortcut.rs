@@ -105,7 +105,7 @@ impl Channel for Guarded {
     type In = AnyEvent;
 
     async fn join(_: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
-        cx.expire_in(Duration::from_secs(3600));
+        cx.expire_in(Duration::from_hours(1));
         Ok(Self.into())
     }
 

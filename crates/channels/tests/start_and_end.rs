@@ -1,5 +1,6 @@
 //! Tests the calls of a handle before the endpoint starts, during a drain, and after it. Each has its effect or fails.
 
+use std::assert_matches;
 use std::sync::mpsc::channel;
 
 use serde_json::{Value, json};
@@ -77,7 +78,7 @@ fn the_queue_for_broadcasts_before_the_start_has_a_limit() {
     let handle = Endpoint::new(config).with_history("chat:*", History::new()).handle();
     let payload = json!({ "text": "x".repeat(64 << 10) });
     let error = (0..1_000).find_map(|_| handle.broadcast(KEPT, "said", &payload).err());
-    assert!(matches!(error, Some(BroadcastError::NotStarted)), "{error:?}");
+    assert_matches!(error, Some(BroadcastError::NotStarted));
     handle.broadcast("news", "said", &payload).expect("a topic without history needs no space");
 }
 
@@ -87,7 +88,7 @@ async fn with_an_adapter_every_broadcast_before_the_start_fails() {
     let handle = endpoint.handle();
     let direct = handle.direct_broadcast("other", "news", "said", json!({}));
     for sent in send_in_every_way(&handle).await.into_iter().chain([direct]) {
-        assert!(matches!(sent, Err(BroadcastError::NotStarted)), "{sent:?}");
+        assert_matches!(sent, Err(BroadcastError::NotStarted));
     }
 }
 

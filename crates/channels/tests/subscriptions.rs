@@ -1,6 +1,7 @@
 //! Tests subscriptions of tasks, and broadcasts from outside of channels. Each row of
 //! `conformance/protocols/rows/channels.tsv` needs a test with its id in the name, such as `ch_p1`.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -148,7 +149,7 @@ fn ch_a11_a_broadcast_that_cannot_be_sent_is_an_error_and_reaches_nobody() {
         handle.local_broadcast("news:1", "said", &no_json),
         handle.direct_broadcast(handle.node_name(), "news:1", "said", &no_json),
     ] {
-        assert!(matches!(sent, Err(BroadcastError::Payload(_))), "{sent:?}");
+        assert_matches!(sent, Err(BroadcastError::Payload(_)));
     }
     assert!(subscription.try_recv().unwrap().is_none());
     // A broadcast after the server has stopped returns an error.
@@ -159,7 +160,7 @@ fn ch_a11_a_broadcast_that_cannot_be_sent_is_an_error_and_reaches_nobody() {
         running.clock().finish(running.shutdown(code, PATIENCE));
     });
     let sent = handle.broadcast("room:a", "news", json!({}));
-    assert!(matches!(sent, Err(BroadcastError::ShuttingDown)), "{sent:?}");
+    assert_matches!(sent, Err(BroadcastError::ShuttingDown));
 }
 
 #[test]
@@ -216,7 +217,7 @@ async fn a_drain_waits_for_a_task_to_finish_after_its_subscription_even_if_the_t
         }
         finish.send(()).unwrap();
     });
-    let draining = running.drain(Drain::default().with_within(Duration::from_secs(3600)));
+    let draining = running.drain(Drain::default().with_within(Duration::from_hours(1)));
     timeout(PATIENCE, draining).await.expect("the task ends");
     assert_eq!(finished.try_recv(), Ok(()));
 }

@@ -3,6 +3,7 @@
 //! that it sees only its own log lines, and durations are exact. Each row of `conformance/protocols/rows/channels.tsv`
 //! needs a test with its id in the name, such as `ch_x6`.
 
+use std::assert_matches;
 use std::fmt::{Debug, Write as _};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
@@ -745,10 +746,7 @@ async fn wrong_payloads_whose_details_the_client_gets_are_logged_once_a_second()
         assert_reply!(desk, login, "error", { "field": "pin" });
     }
     let lines = log.take();
-    assert!(
-        matches!(&lines[..], [line] if line.contains("pin: invalid type") && !line.contains("hunter2")),
-        "{lines:?}"
-    );
+    assert_matches!(&lines[..], [line] if line.contains("pin: invalid type") && !line.contains("hunter2"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -764,7 +762,7 @@ async fn failed_broadcasts_are_logged_once_a_second() {
             assert_reply!(room, shout, "ok");
         }
         let lines: Vec<_> = log.take().into_iter().filter(|line| line.contains("did not reach all")).collect();
-        assert!(matches!(&lines[..], [line] if line.ends_with(&format!("suppressed={suppressed}"))), "{lines:?}");
+        assert_matches!(&lines[..], [line] if line.ends_with(&format!("suppressed={suppressed}")));
         endpoint.run(sleep(Duration::from_secs(1))).await;
     }
 }

@@ -13,7 +13,7 @@ use crate::files;
 use crate::secret::{Secret, all_keys, random_secret};
 
 /// How long the API key is valid that the server creates for development.
-const DEVELOPMENT_KEY_AGE: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+const DEVELOPMENT_KEY_AGE: Duration = Duration::from_hours(365 * 24);
 
 /// The role of a backend. As on Supabase, it may use every private channel.
 const SERVICE_ROLE: &str = "service_role";

@@ -139,7 +139,7 @@ impl ConnectError {
 }
 
 /// The longest delay that `Retry-After` can ask for.
-const MAX_RETRY_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
+const MAX_RETRY_AFTER: Duration = Duration::from_hours(24);
 
 pub(crate) fn location<T>(response: &Response<T>) -> Option<&str> {
     if !response.status().is_redirection() {

@@ -390,7 +390,7 @@ async fn cl_wx23_wx24_a_client_can_reconnect_to_another_url() {
 
 #[tokio::test(start_paused = true)]
 async fn cl_wx16_wx26_calls_do_not_wait_for_the_delay_before_a_reconnect() {
-    let (client, mut callbacks) = reporter(|_, _| {}, |_, _| Next::Reconnect(Duration::from_secs(3600)));
+    let (client, mut callbacks) = reporter(|_, _| {}, |_, _| Next::Reconnect(Duration::from_hours(1)));
     let ((_socket, url), hold) = (refuse(), hold_clock());
     let handle = spawn(client, url, Options::default());
     assert!(matches!(callbacks.recv().await, Some(Callback::Disconnect(1, _))));

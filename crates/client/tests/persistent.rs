@@ -1,6 +1,7 @@
 //! Tests of `PersistentWebSocket`. The folder `tables` tests its timeouts and its `close`, and `reconnecting.rs` tests
 //! its delays.
 
+use std::assert_matches;
 use std::future::pending;
 use std::time::Duration;
 
@@ -114,7 +115,7 @@ fn plain_client() -> (PersistentWebSocket, Dials) {
 
 async fn connect(socket: &mut PersistentWebSocket, dials: &mut Dials) -> Peer<tokio::io::DuplexStream> {
     let (event, peer) = tokio::join!(socket.recv(), async { Peer::accept(dials.accept().await).await });
-    assert!(matches!(event, Some(WebSocketEvent::Connected)), "{event:?}");
+    assert_matches!(event, Some(WebSocketEvent::Connected));
     peer
 }
 

@@ -1,6 +1,7 @@
 //! Tests of `WebSocket` on one connection: messages, closing, timeouts, and its use as a stream and sink. A test named
 //! `cl_gn52_…` covers row GN52 of `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
+use std::assert_matches;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -139,7 +140,7 @@ async fn a_refusal_has_the_body_of_the_response() {
 async fn the_handshake_with_a_silent_server_times_out() {
     let (stream, _other) = duplex(1 << 16);
     let opened = WebSocket::open(stream, "ws://test", &WebSocketOptions::default()).await;
-    assert!(matches!(opened, Err(ConnectError::TimedOut { step: Step::Handshake, .. })), "{opened:?}");
+    assert_matches!(opened, Err(ConnectError::TimedOut { step: Step::Handshake, .. }));
 }
 
 #[tokio::test]

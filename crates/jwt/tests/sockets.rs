@@ -1,5 +1,6 @@
 //! Tests a server whose `connect` verifies the tokens of a provider, over real connections.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use jsonwebtoken::Algorithm::{ES256, RS256};
@@ -104,7 +105,7 @@ async fn without_any_key_the_client_is_told_to_try_again() {
     assert_eq!(status(&error), 503);
     assert!(error.is_transient() && error.retry_after().is_some());
     let log = logged("client{case=\"away\"}");
-    assert!(matches!(&log[..], [line] if line.contains("cannot fetch the keys from")), "{log:?}");
+    assert_matches!(&log[..], [line] if line.contains("cannot fetch the keys from"));
 }
 
 /// Sends a message on the topic `phoenix`, and returns the status of its reply.

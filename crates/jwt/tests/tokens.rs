@@ -101,7 +101,7 @@ async fn the_leeway_is_part_of_the_time_of_expiry() {
     let exp = now() - 30;
     let token = token(json!({ "exp": exp, "nbf": now() + 100 }));
     assert!(verify(&strict(), &token).await.unwrap_err().is_expired());
-    let verified = strict().with_leeway(Duration::from_secs(120)).verify::<Value>(&*token).await.unwrap();
+    let verified = strict().with_leeway(Duration::from_mins(2)).verify::<Value>(&*token).await.unwrap();
     assert_eq!(verified.expires_at, UNIX_EPOCH + Duration::from_secs(exp + 120));
     assert_verdict(&strict().with_leeway(Duration::MAX), &token, None).await;
 }

@@ -71,8 +71,7 @@ impl Sweeper {
 async fn remove_released(LeaseLedger { records, local }: &LeaseLedger) -> Result<(), Fault> {
     let pop_due = || {
         let mut released = local.sweeper.released.lock();
-        let (released_at, _) = released.front()?;
-        if released_at.elapsed() >= local.duration { released.pop_front() } else { None }
+        released.pop_front_if(|(released_at, _)| released_at.elapsed() >= local.duration)
     };
     loop {
         let count = 1 + records.round_trip().div_duration_f32(ROUND_TRIP_PER_REMOVAL) as usize;

@@ -132,7 +132,7 @@ async fn the_log_can_be_in_another_domain() {
     node.reaches(&direct).await;
     direct.reaches(&node).await;
     a_log_keeps_its_order(connect).await;
-    let bounds = direct.log(Duration::from_secs(3_600)).bounds().await.expect("a log");
+    let bounds = direct.log(Duration::from_hours(1)).bounds().await.expect("a log");
     assert_ne!(bounds.last, 0, "the hub has the entries");
 }
 

@@ -23,7 +23,7 @@ async fn calls_that_wait_for_a_deleted_stream_share_one_look_at_it_in_real_time(
     let Some(server) = Server::nats("") else { return };
     let link = FaultyProxy::spawn(server.address(), Fault::Distance(Duration::from_millis(20)));
     let node = Node::start(Nats::connect(link.reroute(&server.url())));
-    let log = node.log(Duration::from_secs(3_600));
+    let log = node.log(Duration::from_hours(1));
     log.append(1, "entry".into()).await.expect("space");
     let operator = async_nats::jetstream::new(async_nats::connect(server.url()).await.expect("NATS"));
     operator.delete_stream("wingbeat-default").await.expect("it exists");

@@ -1,6 +1,7 @@
 //! Tests the stored form of leases, their permissions, and a NATS that loses them. The suite that all adapters share
 //! tests the other rules of leases.
 
+use std::assert_matches;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
@@ -27,7 +28,7 @@ const STREAM: &str = "wingbeat_leases_default";
 const TOPIC: &str = "abc";
 
 /// The duration of a lease that does not end during a test.
-const LONG: Duration = Duration::from_secs(600);
+const LONG: Duration = Duration::from_mins(10);
 
 /// A node whose lease 1 owns [`TOPIC`].
 struct Owner {
@@ -267,7 +268,7 @@ async fn a_lost_claim_ends_its_lease_and_no_other() {
         // The other node's claim reuses the sequence number of the lost record, and its further claims add later
         // records.
         let claim = eventually_async("NATS answers", async || others.claim(2, "lost").await.ok()).await;
-        assert!(matches!(claim, Claim::Granted { generation: new } if new > generation), "{claim:?}");
+        assert_matches!(claim, Claim::Granted { generation: new } if new > generation);
         join_all((0..10).map(async |number| take(&*others, 2, &format!("later:{number}")).await)).await;
         match next {
             "claim" => {
@@ -358,7 +359,7 @@ async fn a_crowd_of_rooms_takes_few_requests_and_delays_no_renewal_in_time() {
     sweeper.begin(3).await.expect("a lease");
     let swept = async {
         while operator.get_stream(STREAM).await.expect("a stream").cached_info().state.messages > 10 {
-            assert!(since.elapsed() < Duration::from_secs(120), "the sweep does not end");
+            assert!(since.elapsed() < Duration::from_mins(2), "the sweep does not end");
             sleep(Duration::from_millis(200)).await;
         }
     };

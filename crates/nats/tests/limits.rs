@@ -17,7 +17,7 @@ use crate::node::Node;
 use crate::servers::cluster;
 use crate::stream::operator;
 
-const HOUR: Duration = Duration::from_secs(3_600);
+const HOUR: Duration = Duration::from_hours(1);
 
 /// An account with these settings. It has the user of the guide, and an operator who needs no login.
 fn account(settings: &str) -> String {

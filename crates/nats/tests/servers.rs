@@ -16,7 +16,7 @@ use wingbeat_testkit::{Folder, PATIENCE, eventually_async};
 use crate::node::{Node, certify};
 use crate::stream::operator;
 
-const HOUR: Duration = Duration::from_secs(3_600);
+const HOUR: Duration = Duration::from_hours(1);
 
 /// Makes NATS list its servers to each new connection inside TLS, as it always does from 2.12 on. Earlier versions list
 /// them only when they change, or if the client's account has a `max_payload` of its own.
@@ -114,7 +114,7 @@ async fn a_node_adds_replicas_and_removes_none() {
 async fn replicas_are_trimmed_only_by_a_version_that_keeps_the_rest_in_a_restart() {
     let Some(servers) = cluster(|_| String::new()) else { return };
     let node = Node::start(Nats::connect(servers[0].url()).with_log_replicas(3));
-    let log = node.log(Duration::from_secs(3_600));
+    let log = node.log(Duration::from_hours(1));
     for id in 1..=2 {
         eventually_async("the log takes an entry", async || log.append(id, "entry".into()).await.ok()).await;
     }

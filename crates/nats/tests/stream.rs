@@ -13,7 +13,7 @@ use wingbeat_testkit::{Folder, PATIENCE};
 
 use crate::node::Node;
 
-const HOUR: Duration = Duration::from_secs(3_600);
+const HOUR: Duration = Duration::from_hours(1);
 
 pub(crate) async fn operator(server: &Server) -> Context {
     jetstream::new(async_nats::connect(server.url()).await.expect("a connection"))

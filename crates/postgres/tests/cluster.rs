@@ -167,7 +167,7 @@ async fn a_node_whose_network_dies_in_a_request_keeps_no_lock() {
     for function in functions {
         let link = FaultyProxy::spawn(server.address(), Fault::DiesBefore { end: SYNC, of: function });
         let adapter = Postgres::connect(link.reroute(&server.url())).with_connect_timeout(Duration::ZERO);
-        let leases = adapter.leases(Duration::from_secs(600)).unwrap();
+        let leases = adapter.leases(Duration::from_mins(10)).unwrap();
         let node = Node::start_with(adapter, |endpoint| endpoint.with_history("t", History::new()));
         let requests = async {
             node.subscribe("t").await;
@@ -206,7 +206,7 @@ async fn other_entries_with_the_same_numbers_are_an_error() {
 async fn a_crash_ends_no_lease_and_a_lost_claim_only_its_own() {
     let Some(mut server) = Server::postgres("") else { return };
     let adapter = Postgres::connect(server.url()).with_node_name("a");
-    let leases = adapter.leases(Duration::from_secs(600)).unwrap();
+    let leases = adapter.leases(Duration::from_mins(10)).unwrap();
     let node = Node::start(adapter);
     node.subscribe("t").await;
     let epoch = leases.begin(1).await.unwrap();

@@ -43,7 +43,7 @@ async fn the_grants_of_the_guide_are_needed_and_enough() {
     assert_eq!(admin.run(callable).await, "0");
 
     let adapter = Postgres::connect(url_of(&server, "node"));
-    let leases = adapter.leases(Duration::from_secs(600)).unwrap();
+    let leases = adapter.leases(Duration::from_mins(10)).unwrap();
     let node = Node::start(adapter);
     assert!(!node.adapter.is_connected());
     migrator.run(&(grants("node") + &grants("shop"))).await;
@@ -122,7 +122,7 @@ async fn an_overload_that_a_later_grant_allows_is_never_called() {
     shop.run(OVERLOAD).await;
     shop.run(&OVERLOAD.replace("take_turn(text)", "check_leases(timestamptz, timestamptz, text, text)")).await;
     let adapter = Postgres::connect(server.url());
-    let leases = adapter.leases(Duration::from_secs(600)).unwrap();
+    let leases = adapter.leases(Duration::from_mins(10)).unwrap();
     let node = Node::start(adapter);
     let mut heard = node.subscribe("t").await;
     admin.say(1).await;

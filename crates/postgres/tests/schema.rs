@@ -74,7 +74,7 @@ async fn a_node_upgrades_version_1_beside_an_open_transaction_and_keeps_its_mess
     open.say(3).await;
 
     let adapter = Postgres::connect(server.url());
-    let leases = adapter.leases(Duration::from_secs(600)).unwrap();
+    let leases = adapter.leases(Duration::from_mins(10)).unwrap();
     let node = Node::start_with(adapter, |endpoint| endpoint.with_history("t", History::new()));
     node.subscribe("t").await;
     open.say(4).await;

@@ -26,7 +26,7 @@ static APPEND_HASH: LazyLock<String> =
     LazyLock::new(|| Sha1::digest(APPEND).iter().map(|byte| format!("{byte:02x}")).collect());
 
 /// How long `append.lua` recognises an entry that is appended again as a duplicate.
-const DEDUPLICATION_PERIOD: Duration = Duration::from_secs(2 * 60);
+const DEDUPLICATION_PERIOD: Duration = Duration::from_mins(2);
 
 /// How long an append may take to reach the script `append.lua`. The script refuses an append that arrives later, for
 /// example after Redis was frozen, because it may no longer recognise the append as a duplicate. This time, plus the

@@ -9,7 +9,7 @@ use wingbeat_testkit::eventually_async;
 
 use crate::node::{Node, run};
 
-const HOUR: Duration = Duration::from_secs(3_600);
+const HOUR: Duration = Duration::from_hours(1);
 
 async fn length(log: &dyn SharedLog) -> u64 {
     let LogBounds { first, last } = log.bounds().await.expect("an answer");

@@ -29,7 +29,7 @@ pub(crate) struct Owner {
 impl Owner {
     pub(crate) async fn start(adapter: Redis) -> Self {
         let node = Node::start(adapter.with_node_name("node a"));
-        let leases = node.adapter.leases(Duration::from_secs(600)).expect("it has leases");
+        let leases = node.adapter.leases(Duration::from_mins(10)).expect("it has leases");
         let epoch = leases.begin(1).await.expect("a lease");
         Self { generation: take(&*leases, 1, TOPIC).await, leases, epoch, _node: node }
     }

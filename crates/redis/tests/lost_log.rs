@@ -88,7 +88,7 @@ async fn an_append_says_whether_its_id_is_new() {
 async fn a_full_redis_drops_expired_entries_and_no_others() {
     let Some(server) = Server::redis("maxmemory-policy noeviction") else { return };
     let node = Node::start(Redis::connect(server.url()));
-    let [keeps, expires] = [Duration::from_secs(3_600), Duration::from_millis(1)]
+    let [keeps, expires] = [Duration::from_hours(1), Duration::from_millis(1)]
         .map(|max_age| node.adapter.log(LogLimits::new(max_age, 64 << 20)).expect("it has a log"));
     for id in 1..=80 {
         keeps.append(id, vec![0; 100 << 10].into()).await.expect("space");

@@ -37,7 +37,7 @@ impl Node {
     }
 
     pub(crate) fn log(&self) -> Arc<dyn SharedLog> {
-        self.adapter.log(LogLimits::new(Duration::from_secs(3_600), 1 << 20)).expect("it has a log")
+        self.adapter.log(LogLimits::new(Duration::from_hours(1), 1 << 20)).expect("it has a log")
     }
 
     /// Appends an entry, and repeats it after an error as an endpoint does.

@@ -4,6 +4,7 @@
 #[expect(dead_code, reason = "the other tests use the rest")]
 mod node;
 
+use std::assert_matches;
 use std::sync::LazyLock;
 
 use serde_json::json;
@@ -168,7 +169,7 @@ async fn a_full_redis_is_reported_once_and_so_is_a_broadcast_that_is_given_up(se
     handle.ready().await;
     run::<()>(server, "CONFIG SET maxmemory 1").expect("it is allowed");
     let given_up = handle.broadcast_confirmed("chat:1", "said", json!({})).await;
-    assert!(matches!(given_up, Err(BroadcastError::Unconfirmed)), "{given_up:?}");
+    assert_matches!(given_up, Err(BroadcastError::Unconfirmed));
     assert_eq!((handle.stats().broadcasts_given_up, handle.is_broker_available(), handle.is_ready()), (1, false, true));
 
     run::<()>(server, "CONFIG SET maxmemory 0").expect("it is allowed");

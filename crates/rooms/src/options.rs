@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// The upper bound of all durations in the options, so that adding one to an `Instant` cannot overflow.
-pub(crate) const FOREVER: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
+pub(crate) const FOREVER: Duration = Duration::from_hours(30 * 365 * 24);
 
 /// Options for all rooms that match one pattern.
 ///

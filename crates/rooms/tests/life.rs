@@ -1,5 +1,6 @@
 //! Ticks, saves, panics, unloading, and the drain of one node.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use serde_json::json;
@@ -112,7 +113,7 @@ fn a_room_is_saved_and_dropped_after_its_last_member_and_has_a_new_generation_th
         assert_eq!((store.list(), store.get().drops), (Some(vec![1]), 1));
         assert_eq!(node.join().await.0["items"], json!([1]));
         let loads = store.get().loads.clone();
-        assert!(matches!(loads[..], [first, second] if first < second && second < 1 << 53), "{loads:?}");
+        assert_matches!(loads[..], [first, second] if first < second && second < 1 << 53);
     });
 }
 

@@ -226,7 +226,7 @@ mod tests {
     #[test]
     fn a_client_saves_events_and_presence_events_for_a_minute_at_most() {
         for (rate, most) in [(Limits::new().events(), 6_100), (Limits::new().presence(), 90)] {
-            let (bucket, later) = (SharedBucket::new(0), nanos(Duration::from_secs(3_600)));
+            let (bucket, later) = (SharedBucket::new(0), nanos(Duration::from_hours(1)));
             assert_eq!((0..).take_while(|_| bucket.take(rate, 1, later)).count(), most);
         }
     }

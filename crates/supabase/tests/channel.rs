@@ -291,7 +291,7 @@ async fn a_token_that_expires_ends_its_channel() {
     let joined = socket.join("realtime:a", params(json!({}), Some(&token("7", 60)))).await;
     let (_, channel) = joined.expect("admitted");
     let stays = join(&socket, "b", json!({})).await;
-    assert_push!(channel, "system", { "extension": "system", "status": "error", "channel": "a" }, within = Duration::from_secs(120));
+    assert_push!(channel, "system", { "extension": "system", "status": "error", "channel": "a" }, within = Duration::from_mins(2));
     assert_push!(channel, "phx_close", {});
     refute_push!(stays, "phx_close");
 }

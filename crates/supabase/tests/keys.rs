@@ -52,7 +52,7 @@ fn an_expired_token_says_since_when_unless_clocks_may_differ() {
     let token = sign(SECRET, &json!({ "role": "anon", "exp": now() - 90 })).unwrap();
     let Err(TokenError::Expired(ago)) = keys().verify(&token) else { panic!("it has expired") };
     assert!((90..100).contains(&ago), "{ago}");
-    assert!(keys().with_leeway(Duration::from_secs(3600)).verify(&token).is_ok());
+    assert!(keys().with_leeway(Duration::from_hours(1)).verify(&token).is_ok());
     assert_eq!(TokenError::Expired(90).to_string(), "Token has expired 90 seconds ago");
 }
 

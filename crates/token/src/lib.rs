@@ -56,7 +56,7 @@ pub const MIN_SECRET_BYTES: usize = 20;
 pub const MAX_TOKEN_BYTES: usize = 64 * 1024;
 
 /// How long a token is valid by default: one day.
-const DEFAULT_MAX_AGE: MaxAge = MaxAge::Within(Duration::from_secs(86_400));
+const DEFAULT_MAX_AGE: MaxAge = MaxAge::Within(Duration::from_hours(24));
 
 /// Signs, verifies, encrypts and decrypts tokens with one `secret_key_base`.
 ///

@@ -86,7 +86,7 @@ fn a_drain_that_is_too_slow_hurries_at_half_of_its_time() {
     let (mut running, addr, _events) = server(config());
     let clock = running.clock();
     let peers: Vec<_> = (0..5).map(|_| Peer::open(addr, "/")).collect();
-    let plan = Drain::default().with_batches(1, Duration::from_secs(3600)).with_within(Duration::from_secs(6));
+    let plan = Drain::default().with_batches(1, Duration::from_hours(1)).with_within(Duration::from_secs(6));
     let leaving = running.drain(plan);
     clock.advance(Duration::from_secs(3) - PRECISION);
     assert_eq!(peers.iter().filter(|peer| peer.has_input()).count(), 1, "only the first batch");
@@ -165,7 +165,7 @@ fn a_drain_can_be_cut_short() {
     let mut peer = Peer::open(running.local_addr(), "/").rude();
     events.opened();
     let runtime = clock.enter();
-    let mut leaving = Box::pin(begin(running.drain(Drain::default().with_within(Duration::from_secs(3600)))));
+    let mut leaving = Box::pin(begin(running.drain(Drain::default().with_within(Duration::from_hours(1)))));
     peer.expect_close(1012);
     clock.advance(Duration::from_millis(200));
     assert!(poll_once(leaving.as_mut()).is_none(), "the drain waits for the answer to its Close");

@@ -1,6 +1,7 @@
 //! The server's Pings, peers that do not answer, and messages that never end. The server's clock is paused.
 //! `cargo xtask spec` finds the tests for `conformance/protocols/rows` by names such as `ws_p6_…`.
 
+use std::assert_matches;
 use std::io::Read;
 use std::time::Duration;
 
@@ -88,7 +89,7 @@ fn a_peer_that_only_listens_outlasts_every_idle_timeout_until_it_stops_answering
                 clock.advance(interval / 2);
                 events.within(Duration::ZERO)
             });
-            assert!(matches!(&event, Some(Event::Closed(closed)) if closed.cause == Cause::Idle), "{event:?}");
+            assert_matches!(&event, Some(Event::Closed(closed)) if closed.cause == Cause::Idle);
         }
     }
 }

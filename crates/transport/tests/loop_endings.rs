@@ -53,7 +53,7 @@ impl Scene {
 
     /// The drain has more time than the test ever lets pass.
     fn drain(&mut self) {
-        let drain = Drain::default().with_within(Duration::from_secs(3600));
+        let drain = Drain::default().with_within(Duration::from_hours(1));
         self.drain = Box::pin(self.server.drain(drain));
         if let Some(mut peer) = self.peer.take() {
             peer.expect_close(1012);

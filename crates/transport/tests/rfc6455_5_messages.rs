@@ -330,7 +330,7 @@ fn ws_cb13_without_an_idle_timeout_there_is_none() {
     let (server, _events) = probe_server(options(), echo);
     let mut peer = server.open("/");
     // Twice the default timeout.
-    server.clock().advance(Duration::from_secs(120));
+    server.clock().advance(Duration::from_mins(2));
     peer.send_text("awake");
     assert_eq!(peer.recv_text(), "awake");
 }

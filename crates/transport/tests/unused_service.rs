@@ -216,7 +216,7 @@ fn a_paused_clock_advances_beside_a_service() {
     let runtime = Builder::new_current_thread().enable_all().start_paused(true).build().expect("a runtime");
     let (mounted, running) = runtime.block_on(async { service() });
     let watch = WorkerWatch::of(&running);
-    let sleep = async || tokio::time::sleep(Duration::from_secs(3600)).await;
+    let sleep = async || tokio::time::sleep(Duration::from_hours(1)).await;
     let (sender, ended) = mpsc::channel();
     std::thread::spawn(move || {
         runtime.block_on(async move {
@@ -256,7 +256,7 @@ fn a_server_that_listens_needs_no_handle() {
 
 #[tokio::test(start_paused = true)]
 async fn a_loop_on_the_runtime_of_a_test_follows_its_paused_clock() {
-    const HOUR: Duration = Duration::from_secs(3600);
+    const HOUR: Duration = Duration::from_hours(1);
     let (opened, mut sockets) = tokio::sync::mpsc::unbounded_channel();
     let handler = async move |upgrade: WebSocketUpgrade| {
         let runtime = Handle::current();

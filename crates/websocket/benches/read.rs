@@ -67,7 +67,7 @@ fn main() {
     let pieces = [4 << 10, 16 << 10].map(|piece| (64 << 10, piece));
     for (size, piece_bytes) in whole.into_iter().chain(pieces) {
         let ascii = "a".repeat(size);
-        let border = (0..=size).rev().find(|&at| mixed.is_char_boundary(at)).unwrap_or_default();
+        let border = mixed.floor_char_boundary(size);
         let [binary, ascii, mixed] = [
             measure(Opcode::Binary, ascii.as_bytes(), piece_bytes),
             measure(Opcode::Text, ascii.as_bytes(), piece_bytes),

@@ -110,10 +110,7 @@ impl CloseFrame {
     ///
     /// If `code` can't be sent, as with [`CloseCode::NO_STATUS`], the frame is sent without a code or reason.
     pub fn new(code: CloseCode, reason: &str) -> Self {
-        let mut end = reason.len().min(MAX_REASON_BYTES);
-        while !reason.is_char_boundary(end) {
-            end -= 1;
-        }
+        let end = reason.floor_char_boundary(MAX_REASON_BYTES);
         Self { code, reason: reason[..end].into() }
     }
 

@@ -350,7 +350,7 @@ fn who_asks_for_it_is_answered_everything_for_five_minutes() {
     assert_eq!(sim.heard(1), [json!({ "event": "channels/subscribe", "status": "success" })]);
     sim.say(1, &json!({ "event": "players/sign-in", "payload": { "name": "Eve" } }));
     assert_eq!(sim.heard(1), [failure("players/sign-in", "missing support for \"players\"")]);
-    sim.now += Duration::from_secs(300);
+    sim.now += Duration::from_mins(5);
     sim.say(1, &subscribe);
     assert_eq!(sim.heard(1), [] as [Value; 0]);
 }

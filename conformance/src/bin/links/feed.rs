@@ -24,7 +24,7 @@ pub(crate) struct Feed {
 impl Feed {
     pub(crate) fn new(pace: Pace) -> Self {
         let (period, padding_bytes) = match pace {
-            Pace::Quiet => (Duration::from_secs(24 * 60 * 60), 0),
+            Pace::Quiet => (Duration::from_hours(24), 0),
             Pace::Light => (Duration::from_millis(100), 0),
             Pace::Busy => (Duration::from_millis(100), 1000),
         };

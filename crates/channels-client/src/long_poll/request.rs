@@ -27,7 +27,7 @@ const NONCE: &str = "_wingbeat_nonce";
 /// poll detects that.
 const MIN_BYTES_PER_SECOND: u64 = 2_000;
 /// Wingbeat servers wait this long for a whole body.
-const MAX_UPLOAD_TIME: Duration = Duration::from_secs(5 * 60);
+const MAX_UPLOAD_TIME: Duration = Duration::from_mins(5);
 
 /// How long the upload of `bytes` takes at `MIN_BYTES_PER_SECOND`.
 pub(crate) fn upload_time(bytes: usize) -> Duration {

@@ -35,7 +35,7 @@ const DOUBT: Duration = Duration::from_secs(4);
 const FRESH_FOR: Duration = Duration::from_secs(30);
 /// The pause from which a series starts. Each step multiplies it, also the first.
 const BASE_PAUSE: Duration = Duration::from_secs(1);
-const MAX_PAUSE: Duration = Duration::from_secs(300);
+const MAX_PAUSE: Duration = Duration::from_mins(5);
 /// The longest pause after an invalid token. It is short, because such a token may merely mean that the application's
 /// backend is down.
 const MAX_INVALID_PAUSE: Duration = Duration::from_secs(30);

@@ -7,21 +7,25 @@
 //! - `hints`: events after which the connection may be dead.
 //! - `options`: the methods of `ClientSocketOptions` that depend on the platform.
 
-#[cfg(all(target_family = "wasm", target_os = "unknown"))]
-mod browser;
 mod http_post;
 mod http_response;
-#[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
-mod native;
 
-#[cfg(all(target_family = "wasm", target_os = "unknown"))]
-use self::browser as platform;
+cfg_select! {
+    all(target_family = "wasm", target_os = "unknown") => {
+        mod browser;
+
+        use self::browser as platform;
+    }
+    _ => {
+        mod native;
+
+        use self::native as platform;
+        pub(crate) use self::native::Dialer;
+    }
+}
+
 pub(crate) use self::http_post::HttpPost;
 pub(crate) use self::http_response::HttpResponse;
-#[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
-use self::native as platform;
-#[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
-pub(crate) use self::native::Dialer;
 pub(crate) use self::platform::{
     BoxFuture, Hints, HttpClient, Instant, MaybeSend, MaybeSync, Sendable, Timer, WebSocket, check_close_code, now,
     random_seed, refusal_status, retry_after, sleep, spawn, timeout,

@@ -24,7 +24,7 @@ const FIRST_REMINDER_LEAD: Duration = Duration::from_secs(150);
 const MIN_PAUSE: Duration = Duration::from_millis(500);
 
 /// The longest time between two reminders for credentials that have already expired.
-const MAX_OVERDUE_PAUSE: Duration = Duration::from_secs(3600);
+const MAX_OVERDUE_PAUSE: Duration = Duration::from_hours(1);
 
 /// The time of the next reminder that asks a client to renew a socket or a channel, or else the `expiry`. The client
 /// is asked again each time the remaining time has halved, because the SDKs of identity providers return their cached

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use hashbrown::HashTable;
 
 /// How long a hash is remembered: as long as a broker remembers the id of an entry in the shared log.
-pub(crate) const KNOWN_FOR: Duration = Duration::from_secs(120);
+pub(crate) const KNOWN_FOR: Duration = Duration::from_mins(2);
 
 /// How long a slice takes new hashes.
 const SLICE_SPAN: Duration = Duration::from_secs(15);

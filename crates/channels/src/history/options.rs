@@ -29,7 +29,7 @@ impl History {
     pub const fn new() -> Self {
         Self {
             max_messages: 100,
-            max_age: Duration::from_secs(300),
+            max_age: Duration::from_mins(5),
             max_bytes: 64 << 20,
             has_default_size: true,
             without_events: &[],

@@ -10,7 +10,7 @@ use wingbeat_transport::options::CheckOrigin;
 const MIN_BYTES_PER_SECOND: u64 = 2_000;
 
 /// The longest time for the transfer of one request body or response body. A message on a WebSocket has the same limit.
-const MAX_TRANSFER_TIME: Duration = Duration::from_secs(5 * 60);
+const MAX_TRANSFER_TIME: Duration = Duration::from_mins(5);
 
 /// The maximum number of lines in a POST body, which is the most that `phoenix.js` sends.
 pub(super) const MAX_LINES: usize = 100;
@@ -53,7 +53,7 @@ impl Default for LongPollOptions {
             window: Duration::from_secs(10),
             max_body_bytes: 8_000_000,
             body_timeout: Duration::from_secs(15),
-            max_age: Duration::from_secs(14 * 24 * 60 * 60),
+            max_age: Duration::from_hours(14 * 24),
             check_origin: None,
         }
     }

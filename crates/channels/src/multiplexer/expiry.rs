@@ -31,7 +31,7 @@ use crate::worker::post;
 
 /// The longest lifetime of a socket. A later expiry is cut to this time, so that the deadline cannot overflow an
 /// `ExpiryTime`.
-const MAX_LIFETIME: Duration = Duration::from_secs(30 * 365 * 86_400);
+const MAX_LIFETIME: Duration = Duration::from_hours(30 * 365 * 24);
 
 /// How often one socket may renew its credentials. Each renewal runs `connect` again.
 const RENEWALS: Rate = Rate::per_second(1).with_burst(10);

@@ -15,7 +15,7 @@ use crate::reason::Reason;
 
 /// How long the server remembers a kick that came after its channel had ended, to refuse the client's next join.
 /// Clients join again within 10 s, but a hidden browser tab runs its timers only once a minute.
-const KEPT_FOR: Duration = Duration::from_secs(120);
+const KEPT_FOR: Duration = Duration::from_mins(2);
 
 /// The topics that the client is about to join again. The oldest is first.
 #[derive(Default)]

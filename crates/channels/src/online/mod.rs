@@ -127,6 +127,6 @@ impl Retry {
     /// header. The delay is capped at one hour.
     #[must_use]
     pub fn after(delay: Duration) -> Self {
-        Self { after: delay.min(Duration::from_secs(3_600)) }
+        Self { after: delay.min(Duration::from_hours(1)) }
     }
 }

@@ -31,7 +31,7 @@ const SEAL_KEY: u8 = 0;
 pub(super) const MAX_RECORD_BYTES: usize = 64 << 10;
 
 /// How long a node relies on a seal. Nodes of an earlier release may have reported since, without removing the seal.
-const SEAL_LASTS: Duration = Duration::from_secs(10 * 60);
+const SEAL_LASTS: Duration = Duration::from_mins(10);
 
 /// The delay after a write has failed.
 const RETRY_DELAY: Duration = Duration::from_secs(2);

@@ -20,7 +20,7 @@ use crate::callback::{catch, within};
 use crate::cluster::BoxFuture;
 
 /// The longest time that an option can have, 30 years. Adding it to the current time cannot overflow.
-const LONGEST: Duration = Duration::from_secs(30 * 365 * 24 * 60 * 60);
+const LONGEST: Duration = Duration::from_hours(30 * 365 * 24);
 
 /// Selects what clients get about the presences of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

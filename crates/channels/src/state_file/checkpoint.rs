@@ -29,7 +29,7 @@ const PART_BYTES: usize = 256 << 10;
 
 /// An older checkpoint is not loaded. It may come from a backup, or a server that leaves no trace in the file may have
 /// run since.
-const MAX_AGE: Duration = Duration::from_secs(600);
+const MAX_AGE: Duration = Duration::from_mins(10);
 
 /// How far the clock may be behind that of the last server. Beyond that, the age of a checkpoint is unknown.
 const MAX_CLOCK_SKEW: Duration = Duration::from_secs(5);

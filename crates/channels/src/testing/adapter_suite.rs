@@ -38,7 +38,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 
 const TOPIC: &str = "suite:1";
 
-const LOG_LIMITS: LogLimits = LogLimits::new(Duration::from_secs(600), 1 << 20);
+const LOG_LIMITS: LogLimits = LogLimits::new(Duration::from_mins(10), 1 << 20);
 
 /// Runs the test suite that every adapter must pass, on clusters of three nodes.
 ///

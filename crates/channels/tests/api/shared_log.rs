@@ -28,7 +28,7 @@ impl Socket for TokenUser {
 }
 
 fn start_with_revocations(broker: &Broker) -> Node {
-    let api = ApiOptions::new().with_key(KEY).with_revocations(Duration::from_secs(3_600));
+    let api = ApiOptions::new().with_key(KEY).with_revocations(Duration::from_hours(1));
     Node::start(without_api(config()).socket::<TokenUser>("/user").with_api(api).with_adapter(broker.clone()))
 }
 

@@ -8,7 +8,7 @@ use wingbeat_testkit::{block_on, eventually};
 use super::*;
 
 fn options() -> ApiOptions {
-    ApiOptions::new().with_key(KEY).with_revocations(Duration::from_secs(3_600))
+    ApiOptions::new().with_key(KEY).with_revocations(Duration::from_hours(1))
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Tests which message counts as the answer to a question, and what the server does with invalid answers.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -48,7 +49,7 @@ async fn a_question_is_sent_once_and_times_out_and_its_late_answer_is_ignored() 
     for (ask, seconds) in [(ask(), 5), (ask().within(Duration::from_secs(20)), 20)] {
         let (begun, limit) = (Instant::now(), Duration::from_secs(seconds));
         let result = scene.endpoint.run(ask.into_future()).await;
-        assert!(matches!(result, Err(AskError::TimedOut(after)) if after == limit), "{result:?}");
+        assert_matches!(result, Err(AskError::TimedOut(after)) if after == limit);
         assert_eq!(begun.elapsed().as_secs(), seconds);
         let late = doc.push("phx_answer", ok(&next_id(&doc).await, true));
         assert_eq!(assert_reply!(doc, late, "ok").as_json(), Some("{}"), "handle_in does not get it");

@@ -13,7 +13,7 @@ use wingbeat_channels::{
 };
 
 /// Longer than any test.
-pub(crate) const HOUR: Duration = Duration::from_secs(3600);
+pub(crate) const HOUR: Duration = Duration::from_hours(1);
 /// The time after which a socket or a channel expires. A socket's expiry is a time of the real clock, so this must be
 /// longer than any delay of a thread.
 pub(crate) const LIFETIME: Duration = Duration::from_secs(30);

@@ -84,7 +84,7 @@ async fn a_call_is_repeated_after_a_panic_a_timeout_and_the_delay_that_it_names(
     world.answer(|_| Err(Retry::after(Duration::from_secs(100))));
     world.pass(3.0).await;
     world.answer(|_| Ok(()));
-    world.backend().latency = Duration::from_secs(3_600);
+    world.backend().latency = Duration::from_hours(1);
     assert_eq!([world.reports_after(96.0).await, world.reports_after(5.0).await], ["", "+ann"]);
     world.backend().latency = Duration::ZERO;
     assert_eq!([world.reports_after(25.0).await, world.reports_after(100.0).await], ["", "+ann"]);

@@ -29,7 +29,7 @@ const LOGIN_MOMENTS: u64 = 3;
 const PUSHES: u64 = 3;
 /// The time after which a socket expires. It passes only at the moment of the removal.
 const LIFETIME: Duration = Duration::from_secs(30);
-const LONG: Duration = Duration::from_secs(3600);
+const LONG: Duration = Duration::from_hours(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {

@@ -16,7 +16,7 @@ use wingbeat_transport::listen::{Listener, TlsConfig};
 use crate::reader::{Reader, get};
 use crate::support::Started;
 
-pub(crate) const HOUR: Duration = Duration::from_secs(3600);
+pub(crate) const HOUR: Duration = Duration::from_hours(1);
 const LINGER: Duration = Duration::from_secs(5);
 
 /// How a client reaches the server.

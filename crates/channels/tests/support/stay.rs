@@ -348,7 +348,7 @@ impl Channel for Expiring {
     type In = RawEvent;
 
     async fn join(_: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
-        cx.expire_at(std::time::SystemTime::now() + Duration::from_secs(3600));
+        cx.expire_at(std::time::SystemTime::now() + Duration::from_hours(1));
         Ok(Self.into())
     }
 

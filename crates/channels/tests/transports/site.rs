@@ -20,7 +20,7 @@ use crate::support::clock::block_for;
 use crate::support::peer::{Peer, Transport};
 
 /// Longer than any test.
-pub(crate) const LONG: Duration = Duration::from_secs(3600);
+pub(crate) const LONG: Duration = Duration::from_hours(1);
 
 /// How long the event `block` blocks the worker, on its paused clock.
 pub(crate) const BLOCK: Duration = Duration::from_secs(6);

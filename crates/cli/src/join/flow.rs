@@ -21,7 +21,7 @@ const MAX_LONG_TIMEOUTS: usize = MAX_WAITING / 2;
 const MAX_UNREAD_BYTES: usize = 1 << 20;
 /// The usual timeout for the reply to a push. It is long, because the server may first have to handle many earlier
 /// pushes.
-pub(super) const LONG_TIMEOUT: Duration = Duration::from_secs(60 * 60);
+pub(super) const LONG_TIMEOUT: Duration = Duration::from_hours(1);
 
 pub(super) struct FlowControl {
     /// The value of `--timeout`: how long to wait for the server's next reply while input is paused.

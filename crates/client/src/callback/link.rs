@@ -182,10 +182,8 @@ impl Link {
     fn settle_written(&mut self) {
         let written = self.socket.state.written_until();
         self.unwritten.handle_written(written);
-        while self.pending.front().is_some_and(|(until, _)| *until <= written) {
-            if let Some((_, answer)) = self.pending.pop_front() {
-                let _ = answer.send(Ok(()));
-            }
+        while let Some((_, answer)) = self.pending.pop_front_if(|(until, _)| *until <= written) {
+            let _ = answer.send(Ok(()));
         }
     }
 

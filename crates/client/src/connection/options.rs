@@ -205,7 +205,7 @@ impl Default for ConnectionOptions {
             body_timeout: Duration::from_secs(30),
             write_timeout: Duration::from_secs(15),
             close_timeout: Duration::from_secs(15),
-            delivery_timeout: Some(Duration::from_secs(10 * 60)),
+            delivery_timeout: Some(Duration::from_mins(10)),
             max_waiting_requests: 1000,
             max_streams: 100,
             max_unread_bytes: 1 << 20,

@@ -270,8 +270,8 @@ impl Default for WebSocketOptions {
             keep_alive: Some(PingOptions::DEFAULT),
             handshake_timeout: Duration::from_secs(30),
             close_timeout: Duration::from_secs(5),
-            delivery_timeout: Some(Duration::from_secs(10 * 60)),
-            write_timeout: Duration::from_secs(10 * 60),
+            delivery_timeout: Some(Duration::from_mins(10)),
+            write_timeout: Duration::from_mins(10),
             max_output_bytes: 16 << 20,
             normal_close_timeout: None,
         }

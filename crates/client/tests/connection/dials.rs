@@ -51,7 +51,7 @@ impl Dial {
 
 /// Waits for `future`, and panics after ten minutes. A paused clock advances by itself when all tasks are idle.
 pub(crate) async fn in_time<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(std::time::Duration::from_secs(600), future).await.expect("it hangs")
+    tokio::time::timeout(std::time::Duration::from_mins(10), future).await.expect("it hangs")
 }
 
 /// Returns options that hand each attempt to connect to the test, and the receiver of these attempts.

@@ -1,6 +1,7 @@
 //! The life cycle of a `Connection`: opening, losing and closing connections, and the events for each. A test named
 //! `cl_gn1_…` covers row GN1 of `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
+use std::assert_matches;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -127,7 +128,7 @@ async fn cl_gn9_gn44_requests_that_outlast_their_timeout_are_cancelled() {
         tokio::join!(connection.close(), read_to_end(&mut stream));
         assert_eq!(begin.elapsed().as_secs(), 15, "{protocol:?}");
         let late = connection.get("/").await;
-        assert!(matches!(late, Err(RequestError::Over(None))), "{late:?}");
+        assert_matches!(late, Err(RequestError::Over(None)));
         assert_eq!(connection.info().state, State::Over);
     }
 }

@@ -1,5 +1,7 @@
 //! Servers that answer with HTTP/1.0 and keep the connection open. That version has no chunks.
 
+use std::assert_matches;
+
 use http::Request;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use wingbeat_client::connection::RequestError;
@@ -26,7 +28,7 @@ async fn a_server_of_http_1_0_never_gets_a_request_without_its_body() {
     let client = async {
         connection.get("/").await.unwrap();
         let pieces = connection.request_in_pieces(Request::post("/pieces").body(()).unwrap()).await;
-        assert!(matches!(&pieces, Err(RequestError::Invalid(why)) if why.contains("HTTP/1.0")), "{pieces:?}");
+        assert_matches!(&pieces, Err(RequestError::Invalid(why)) if why.contains("HTTP/1.0"));
         let whole = Request::post("/whole").header("transfer-encoding", "chunked").body("hello").unwrap();
         connection.request(whole).await.unwrap().response().await.unwrap();
     };

@@ -1,5 +1,6 @@
 //! A `Connection` after a pause of the process, on a slow link, and without a free stream.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -94,7 +95,7 @@ async fn a_websocket_or_a_tunnel_does_not_wait_forever_for_a_free_stream() {
     let _server = dials.accept_http2().await;
     let _running = connection.request_in_pieces(Request::post("/").body(()).unwrap()).await.unwrap();
     let socket = in_time(connection.websocket("/", &WebSocketOptions::default())).await;
-    assert!(matches!(socket, Err(ConnectError::TimedOut { .. })), "{socket:?}");
+    assert_matches!(socket, Err(ConnectError::TimedOut { .. }));
     let tunnel = in_time(connection.tunnel(Request::connect("other.test:80").body(()).unwrap())).await;
-    assert!(matches!(tunnel, Err(ConnectError::TimedOut { .. })), "{tunnel:?}");
+    assert_matches!(tunnel, Err(ConnectError::TimedOut { .. }));
 }

@@ -1,5 +1,6 @@
 //! A request is sent again only if the server has not processed it.
 
+use std::assert_matches;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
@@ -113,7 +114,7 @@ async fn a_server_that_refuses_every_stream_is_asked_with_growing_delays() {
     };
     tokio::select! {
         () = server => panic!("the client does not pause"),
-        asked = connection.get("/") => assert!(matches!(asked, Err(RequestError::NotUp(..))), "{asked:?}"),
+        asked = connection.get("/") => assert_matches!(asked, Err(RequestError::NotUp(..))),
     }
     assert_eq!(begin.elapsed().as_secs(), 30);
     assert!((8..=12).contains(&count), "{count}");
@@ -139,7 +140,7 @@ async fn a_body_whose_first_pieces_are_gone_is_not_sent_again() {
         exchange.response().await
     };
     let (_http2, asked) = tokio::join!(server, client);
-    assert!(matches!(asked, Err(RequestError::Reset(Reason::REFUSED_STREAM))), "{asked:?}");
+    assert_matches!(asked, Err(RequestError::Reset(Reason::REFUSED_STREAM)));
 }
 
 /// When the server closes an HTTP/1.1 connection without a response.

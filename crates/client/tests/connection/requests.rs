@@ -1,6 +1,7 @@
 //! Requests of a `Connection`: responses, limits, timeouts and errors. A test named `cl_gn23_…` covers row GN23 of
 //! `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -208,7 +209,7 @@ async fn cl_gn27_an_unread_stream_does_not_block_others() {
         let request = Request::get("/5").body(Bytes::new()).unwrap();
         connection.request(request).await
     });
-    assert!(matches!(fifth, Err(RequestError::NotUp(..))), "{fifth:?}");
+    assert_matches!(fifth, Err(RequestError::NotUp(..)));
     drop((unread, also_unread, fourth));
 }
 
@@ -248,7 +249,7 @@ async fn cl_gn17_a_body_that_the_server_does_not_read_times_out() {
         exchange.send(Bytes::from(vec![0; 100_000])).await
     };
     let (http2, sent) = tokio::join!(dials.accept_http2(), client);
-    assert!(matches!(sent, Err(RequestError::TimedOut(_))), "{sent:?}");
+    assert_matches!(sent, Err(RequestError::TimedOut(_)));
     assert_eq!(begin.elapsed().as_secs(), 15);
     drop(http2);
 }
@@ -264,9 +265,9 @@ async fn cl_gn20_heads_and_bodies_have_limits() {
     };
     let client = async {
         let too_large = connection.get("/").await;
-        assert!(matches!(too_large, Err(RequestError::TooLarge(4))), "{too_large:?}");
+        assert_matches!(too_large, Err(RequestError::TooLarge(4)));
         let too_large = connection.get("/").await;
-        assert!(matches!(too_large, Err(RequestError::Lost(_))), "{too_large:?}");
+        assert_matches!(too_large, Err(RequestError::Lost(_)));
     };
     tokio::join!(server, client);
 
@@ -307,7 +308,7 @@ async fn cl_gn31_headers_cannot_contain_line_breaks() {
     let (connection, _events, mut dials) = open_http2();
     let request = Request::get("/").header("connection", "close").body(Bytes::new()).unwrap();
     let (_http2, refused) = tokio::join!(dials.accept_http2(), connection.request(request));
-    assert!(matches!(refused, Err(RequestError::Invalid(_))), "{refused:?}");
+    assert_matches!(refused, Err(RequestError::Invalid(_)));
 }
 
 #[tokio::test(start_paused = true)]

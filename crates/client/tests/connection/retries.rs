@@ -2,6 +2,7 @@
 //! measured exactly. A test named `cl_gn6_…` covers row GN6 of `conformance/protocols/rows`: `cargo xtask spec` looks
 //! for this name.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use http::Request;
@@ -67,8 +68,8 @@ async fn cl_gn3_gn14_waiting_requests_have_a_timeout_and_a_limit() {
     let _held = dials.next().await;
     let begin = Instant::now();
     let (first, second) = tokio::join!(connection.get("/"), connection.get("/"));
-    assert!(matches!(first, Err(RequestError::NotUp(..))), "{first:?}");
-    assert!(matches!(second, Err(RequestError::TooManyWaiting(1, None))), "{second:?}");
+    assert_matches!(first, Err(RequestError::NotUp(..)));
+    assert_matches!(second, Err(RequestError::TooManyWaiting(1, None)));
     assert_eq!(begin.elapsed().as_secs(), 30);
 }
 
@@ -97,9 +98,9 @@ async fn the_longest_timeout_never_ends() {
             assert_eq!(connection.get("/").await.unwrap().status(), 403);
             let options = WebSocketOptions::default().with_handshake_timeout(Duration::MAX);
             let refused = connection.websocket("/", &options).await.map(drop);
-            assert!(matches!(refused, Err(ConnectError::Refused(_))), "{refused:?}");
+            assert_matches!(refused, Err(ConnectError::Refused(_)));
             let refused = connection.tunnel(Request::connect("test:80").body(()).unwrap()).await.map(drop);
-            assert!(matches!(refused, Err(ConnectError::Refused(_))), "{refused:?}");
+            assert_matches!(refused, Err(ConnectError::Refused(_)));
         };
         tokio::join!(client, server);
     }
@@ -110,6 +111,6 @@ async fn no_request_waits_forever_after_a_hook_panics() {
     let retry = Retry::never().with_decision(|_| panic!("on purpose"));
     let (connection, mut events, mut dials) = open_with(ConnectionOptions::default().with_retry(retry));
     let (asked, ()) = tokio::join!(connection.get("/"), async { dials.next().await.refuse() });
-    assert!(matches!(asked, Err(RequestError::Over(None))), "{asked:?}");
+    assert_matches!(asked, Err(RequestError::Over(None)));
     assert!(events.recv().await.is_none());
 }

@@ -1,6 +1,8 @@
 //! `Connection` against the Wingbeat server: TLS, ALPN, and several WebSockets on one connection. A test named
 //! `cl_gn15_…` covers row GN15 of `conformance/protocols/rows`: `cargo xtask spec` looks for this name.
 
+use std::assert_matches;
+
 use wingbeat_client::connection::{Connection, ConnectionOptions, ConnectionStatus, Event, Protocol, Retry, State};
 use wingbeat_client::{
     ClientOptions, CloseCode, Compression, ConnectError, DeflateConfig, Message, OwnedMessage, Step, TlsOptions,
@@ -57,11 +59,7 @@ async fn cl_gn15_gn32_gn37_websockets_and_requests_share_a_connection() {
     assert_eq!(connection.get("/elsewhere").await.unwrap().status(), 404);
     assert_eq!(first.recv().await, Some(OwnedMessage::Text("small".to_owned())));
     assert_eq!(second.recv().await, Some(OwnedMessage::Text(large)));
-    assert!(
-        matches!(connection.info(), ConnectionStatus { state: State::Up, streams: 2, .. }),
-        "{:?}",
-        connection.info()
-    );
+    assert_matches!(connection.info(), ConnectionStatus { state: State::Up, streams: 2, .. });
     first.close(CloseCode::NORMAL, "");
     assert_eq!(first.closed().await.code, CloseCode::NORMAL);
     // Closing the connection also closes the other WebSocket.

@@ -2,6 +2,8 @@
 //! requests. A test named `cl_gn32_…` covers row GN32 of `conformance/protocols/rows`: `cargo xtask spec` looks for
 //! this name.
 
+use std::assert_matches;
+
 use bytes::Bytes;
 use http::Request;
 use tokio::io::AsyncWriteExt as _;
@@ -38,7 +40,7 @@ async fn cl_gn32_gn34_an_upgraded_connection_carries_no_other_requests() {
         assert_eq!(connection.info().state, State::Taken);
         assert!(matches!(connection.get("/").await, Err(RequestError::Taken)));
         let second = connection.websocket("/ws", &WebSocketOptions::default()).await;
-        assert!(matches!(second, Err(ConnectError::Stream(RequestError::Taken))), "{second:?}");
+        assert_matches!(second, Err(ConnectError::Stream(RequestError::Taken)));
         assert_eq!(socket.recv().await, Some(text("hello")));
         socket.close(CloseCode::NORMAL, "");
         assert_eq!(socket.closed().await.cause, EndCause::Local);
@@ -70,7 +72,7 @@ async fn cl_gn32_a_refusal_has_a_body_and_the_connection_stays_open() {
         assert_eq!(refused(connection.websocket("/ws", &options).await), (403, Bytes::from("no way")));
         assert_eq!(connection.get("/").await.unwrap().status(), 204);
         let broken = connection.websocket("/ws", &options).await;
-        assert!(matches!(broken, Err(ConnectError::Response(ResponseError::Accept))), "{broken:?}");
+        assert_matches!(broken, Err(ConnectError::Response(ResponseError::Accept)));
     };
     tokio::join!(server, client);
 
@@ -96,7 +98,7 @@ async fn cl_gn21_gn33_no_websocket_is_requested_without_extended_connect() {
     };
     let options = WebSocketOptions::default();
     let (mut http2, refused) = tokio::join!(server, connection.websocket("/ws", &options));
-    assert!(matches!(refused, Err(ConnectError::Request(InvalidRequest::NoExtendedConnect))), "{refused:?}");
+    assert_matches!(refused, Err(ConnectError::Request(InvalidRequest::NoExtendedConnect)));
     let ((request, mut respond), exchange) = tokio::join!(http2.next(), async {
         connection.request(Request::get("/").body(Bytes::new()).unwrap()).await.unwrap()
     });
@@ -109,7 +111,7 @@ async fn cl_gn21_gn33_no_websocket_is_requested_without_extended_connect() {
     let (connection, _events, mut dials) = open_http2();
     let begin = Instant::now();
     let (_stream, refused) = tokio::join!(dials.accept(), connection.websocket("/ws", &options));
-    assert!(matches!(refused, Err(ConnectError::TimedOut { step: Step::Handshake, .. })), "{refused:?}");
+    assert_matches!(refused, Err(ConnectError::TimedOut { step: Step::Handshake, .. }));
     assert_eq!(begin.elapsed().as_secs(), 30);
 }
 

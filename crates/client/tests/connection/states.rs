@@ -15,7 +15,7 @@ use super::frames::{DATA, END_STREAM, Frames};
 use crate::support::Peer;
 
 const SECOND: Duration = Duration::from_secs(1);
-const HOUR: Duration = Duration::from_secs(3600);
+const HOUR: Duration = Duration::from_hours(1);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Situation {

@@ -147,7 +147,7 @@ fn check(outcome: &Outcome, is_whole: bool, end: End, took: Duration) -> Option<
                 (EndCause::Silent, End::Silence) => !is_whole,
                 _ => false,
             };
-            assert!(is_right && took <= Duration::from_secs(300) + GRACE, "{told}");
+            assert!(is_right && took <= Duration::from_mins(5) + GRACE, "{told}");
             None
         }
     }

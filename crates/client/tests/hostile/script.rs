@@ -18,7 +18,7 @@ use wingbeat_websocket::{Connection, Role};
 use crate::support::read_request;
 
 /// How long a test waits for a client to end: longer than all timeouts of the client together.
-const PATIENCE: Duration = Duration::from_secs(1200);
+const PATIENCE: Duration = Duration::from_mins(20);
 
 /// The start of an accepting response. The test adds more header lines or the blank line.
 pub(crate) const ACCEPTED_HEAD: &str = "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: {accept}\r\n";

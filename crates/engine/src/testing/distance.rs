@@ -28,7 +28,7 @@ pub async fn a_distant_node_reads_a_burst_in_few_reads<A: Adapter>(
         node.connected(true).await;
         timeout(TIMEOUT, node.handle.ready()).await.expect("a node that gets ready");
     }
-    let limits = LogLimits::new(Duration::from_secs(3_600), 64 << 20);
+    let limits = LogLimits::new(Duration::from_hours(1), 64 << 20);
     let [near, distant] = nodes.each_ref().map(|node| node.adapter.log(limits).expect("it has a log"));
     let mut ids = 1..;
     let mut after = near.bounds().await.expect("an answer").last;

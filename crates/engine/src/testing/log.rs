@@ -12,7 +12,7 @@ use wingbeat_channels::{History, Payload};
 use super::{AdapterNode, Server, TIMEOUT};
 
 fn limits(max_bytes: usize) -> LogLimits {
-    LogLimits::new(Duration::from_secs(3_600), max_bytes)
+    LogLimits::new(Duration::from_hours(1), max_bytes)
 }
 
 async fn append(log: &Arc<dyn SharedLog>, id: u64, entry: impl Into<Bytes>) {
@@ -108,7 +108,7 @@ pub async fn a_log_appends_together_and_trims<A: Adapter>(adapter: A) {
 pub async fn histories_outlive_their_nodes<A: Adapter>(connect: impl Fn() -> A) {
     const INBOXES: usize = 300;
     let start = async |max_bytes| {
-        let history = History::new().with_max_age(Duration::from_secs(86_400)).with_max_bytes(max_bytes);
+        let history = History::new().with_max_age(Duration::from_hours(24)).with_max_bytes(max_bytes);
         let node =
             AdapterNode::start_with(connect(), |endpoint| endpoint.with_history("log:*", history.with_max_messages(2)));
         timeout(TIMEOUT, node.handle.ready()).await.expect("a node that gets ready");
@@ -146,7 +146,7 @@ pub async fn histories_outlive_their_nodes<A: Adapter>(connect: impl Fn() -> A) 
     assert_eq!(kept.count(), INBOXES);
 
     let reader = AdapterNode::start(connect());
-    let log = reader.adapter.log(LogLimits::new(Duration::from_secs(90_000), 1 << 30)).expect("it has a log");
+    let log = reader.adapter.log(LogLimits::new(Duration::from_hours(25), 1 << 30)).expect("it has a log");
     let (first, last) = bounds(&log).await;
     assert!(first > INBOXES as u64, "the log still has the entries from {first}");
     let mut after = last - INBOXES as u64;

@@ -17,7 +17,7 @@ use crate::record::{Frame, Origin, Side, Timestamp};
 const MAX_NAME_BYTES: usize = 256;
 
 /// The largest latency that is recorded. A slower answer is recorded with this latency.
-const MAX_LATENCY: Duration = Duration::from_secs(3600);
+const MAX_LATENCY: Duration = Duration::from_hours(1);
 
 /// The kind of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -8,7 +8,7 @@ use wingbeat_websocket::Opcode;
 use crate::record::{Frame, Side, Tally};
 
 /// The time for which the traffic of each second is kept: ten minutes.
-const WINDOW: Duration = Duration::from_secs(600);
+const WINDOW: Duration = Duration::from_mins(10);
 
 /// The most senders that are tracked in the middle of a compressed message. The fragmented messages of further senders
 /// do not count as compressed.

@@ -16,7 +16,7 @@ const MAX_REGEX_BYTES: usize = 512 << 10;
 /// The default time of `hold`.
 const DEFAULT_HOLD: Duration = Duration::from_secs(30);
 /// The longest time in a rule: one day.
-const MAX_TIME: Duration = Duration::from_secs(86_400);
+const MAX_TIME: Duration = Duration::from_hours(24);
 
 const ACTION: &str =
     "drop, delay, duplicate, reorder, replace, inject, fragment, throttle, hold, close, cut or half-open";

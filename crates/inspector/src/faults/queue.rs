@@ -136,8 +136,8 @@ impl StepQueue {
     /// Takes the next [`FaultStep`], if its time has come. `is_between` means that the bytes forwarded so far end with
     /// a complete frame, so a Ping or Pong may be sent now.
     pub(super) fn take(&mut self, now: Instant, is_between: bool) -> Option<FaultStep> {
-        if is_between && self.control.front().is_some_and(|queued| queued.due <= now) {
-            let step = self.control.pop_front()?.step;
+        if is_between && let Some(queued) = self.control.pop_front_if(|queued| queued.due <= now) {
+            let step = queued.step;
             self.bytes -= step.bytes();
             return Some(step);
         }

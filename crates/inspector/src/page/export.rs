@@ -54,16 +54,11 @@ impl Export {
     /// The piece that begins at `start`, and whether it is the last one.
     pub(super) fn piece(&self, start: usize) -> (Value, bool) {
         // The page supplies `start`, so it can be any number.
-        let end = self.char_boundary(start.saturating_add(PIECE_BYTES));
-        let start = self.char_boundary(start);
+        let end = self.text.floor_char_boundary(start.saturating_add(PIECE_BYTES));
+        let start = self.text.floor_char_boundary(start);
         let next = (end < self.text.len()).then_some(end);
         let piece = json!({ "name": self.name, "mime": self.mime, "text": &self.text[start..end], "next": next });
         (piece, next.is_none())
-    }
-
-    /// The last position up to `at` that lies between two characters of the text.
-    fn char_boundary(&self, at: usize) -> usize {
-        (0..=at.min(self.text.len())).rev().find(|at| self.text.is_char_boundary(*at)).unwrap_or(0)
     }
 }
 

@@ -127,7 +127,7 @@ impl Default for ProxyOptions {
             faults: Faults::default(),
             max_connections: 10_000,
             head_timeout: Duration::from_secs(30),
-            close_timeout: Duration::from_secs(10 * 60),
+            close_timeout: Duration::from_mins(10),
             max_refusal_bytes: 64 << 10,
             refused: RefusalCallback::default(),
         }

@@ -195,7 +195,7 @@ mod tests {
             let (mut other, other_end) = duplex(64);
             let mut ends: [Box<dyn Io>; 2] = [Box::new(listener.accept().await.unwrap().0), Box::new(other_end)];
             ends.swap(0, broken as usize);
-            let options = ProxyOptions { close_timeout: Duration::from_secs(3600), ..ProxyOptions::default() };
+            let options = ProxyOptions { close_timeout: Duration::from_hours(1), ..ProxyOptions::default() };
             let recorder = Recorder::new(RecorderOptions::default());
             let context = ProxyContext { target: "ws://h".parse().unwrap(), recorder, options };
             let record =

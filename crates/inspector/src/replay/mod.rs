@@ -253,7 +253,7 @@ impl Replaying {
         self.socket.close(code, "");
         // Receive the messages that arrive before the server's Close. The loop ends long before this deadline, because
         // the client has its own timeout for the answer to a Close.
-        while self.receive_one(Instant::now() + Duration::from_secs(3600)).await? {}
+        while self.receive_one(Instant::now() + Duration::from_hours(1)).await? {}
         let closed = self.socket.closed().await;
         let by = match closed.cause {
             wingbeat_client::EndCause::Peer => Some(Side::Server),

@@ -41,7 +41,7 @@ use crate::space;
 use crate::subjects::Subjects;
 
 /// How long JetStream recognises an entry that is appended again. The stream must keep its entries at least as long.
-const DEDUPLICATION_PERIOD: Duration = Duration::from_secs(2 * 60);
+const DEDUPLICATION_PERIOD: Duration = Duration::from_mins(2);
 
 /// How long a node waits before it creates a deleted stream again. NATS reports a stream as missing before it has
 /// removed its folder, and would remove the files of the new stream with it.

@@ -1,5 +1,6 @@
 //! Tests what connection strings mean, and which kind of error a failed connection is.
 
+use std::assert_matches;
 use std::net::TcpListener;
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -217,7 +218,7 @@ async fn a_server_that_is_starting_is_unreachable() {
         io::copy(&mut stream, &mut io::sink())
     });
     let error = connect(&url).await.unwrap_err();
-    assert!(matches!(&error, ConnectError::Unreachable(it) if it.to_string().ends_with("starting up")), "{error:?}");
+    assert_matches!(&error, ConnectError::Unreachable(it) if it.to_string().ends_with("starting up"));
 }
 
 #[tokio::test(start_paused = true)]

@@ -182,10 +182,7 @@ impl HeldCalls {
     /// Handles news of the answer to the `call` that this member [awaits](Self::awaits).
     pub(crate) fn handle_progress(&mut self, call: u64, progress: AnswerProgress) {
         // Deferred answers are made in their order. They may be refusals, whose size differs.
-        if let Some(&(deferred, bytes)) = self.deferred.front()
-            && deferred == call
-        {
-            self.deferred.pop_front();
+        if let Some((_, bytes)) = self.deferred.pop_front_if(|(deferred, _)| *deferred == call) {
             self.deferred_bytes -= bytes;
             if self.deferred.is_empty() {
                 self.deferred.shrink_to(4);

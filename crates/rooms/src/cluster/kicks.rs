@@ -18,7 +18,7 @@ use crate::Map;
 
 /// How long an owner remembers a kick, and how long a guest remembers a member whose channel has ended with
 /// `phx_error`. A kick is lost if an outage lasts longer.
-const KEPT_FOR: Duration = Duration::from_secs(300);
+const KEPT_FOR: Duration = Duration::from_mins(5);
 
 /// If a guest still uses its session this long after a kick, it has received the kick. A guest that misses a message
 /// ends the session.

@@ -112,10 +112,7 @@ impl Snapshots {
     pub(crate) fn forget_expired(&self) {
         let mut waiting = self.0.lock();
         let now = Instant::now();
-        while let Some(&(drop_at, member)) = waiting.dismissed.front()
-            && drop_at <= now
-        {
-            waiting.dismissed.pop_front();
+        while let Some((_, member)) = waiting.dismissed.pop_front_if(|(drop_at, _)| *drop_at <= now) {
             waiting.forget(member);
         }
     }

@@ -98,9 +98,7 @@ impl SendWindow {
 
     /// Handles an acknowledgement: the other node has received all messages up to `number`.
     pub(super) fn handle_ack(&mut self, number: u64, now: Instant) {
-        while self.marks.front().is_some_and(|mark| mark.number <= number)
-            && let Some(mark) = self.marks.pop_front()
-        {
+        while let Some(mark) = self.marks.pop_front_if(|mark| mark.number <= number) {
             self.unacked_bytes -= mark.bytes;
             let delay = now.saturating_duration_since(mark.sent_at);
             self.round_trip = self.round_trip.min(delay);

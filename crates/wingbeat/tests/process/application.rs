@@ -58,7 +58,7 @@ impl Channel for Writer {
         }
         if event == "block" {
             eprintln!("a callback blocks");
-            std::thread::sleep(Duration::from_secs(3600));
+            std::thread::sleep(Duration::from_hours(1));
         }
         cx.endpoint().workers().expect("they run").closed().await;
         write(&event, 500).await;

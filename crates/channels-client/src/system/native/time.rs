@@ -12,7 +12,7 @@ use crate::error::BoxError;
 
 /// A placeholder for the deadline of a new `Timer`, because tokio's `Sleep` needs one. The first call of `until`
 /// replaces it.
-const INITIAL_DEADLINE: Duration = Duration::from_secs(86_400);
+const INITIAL_DEADLINE: Duration = Duration::from_hours(24);
 
 pub(crate) fn now() -> Instant {
     time::Instant::now().into_std()

@@ -40,7 +40,7 @@ use crate::telemetry::Telemetry;
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
 /// The time between two warnings that the broker is full, or does not let the node maintain the log.
-const WARN_OF_SPACE_EVERY: Duration = Duration::from_secs(3_600);
+const WARN_OF_SPACE_EVERY: Duration = Duration::from_hours(1);
 
 /// Tells the sender of a message whether the broker has appended it to the shared log.
 type ConfirmSender = oneshot::Sender<Result<(), AppendError>>;

@@ -15,7 +15,7 @@ use crate::cluster::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, Ne
 
 /// How long the log remembers the id of an entry, to ignore a retry with the same id, as [`SharedLog::append`]
 /// requires.
-const KNOWN_FOR: Duration = Duration::from_secs(120);
+const KNOWN_FOR: Duration = Duration::from_mins(2);
 
 /// The entries of all nodes.
 #[derive(Debug, Default)]
@@ -40,10 +40,7 @@ struct HubLogState {
 impl HubLogState {
     /// Appends an entry, unless its id is known. Returns whether it has appended the entry.
     fn append(&mut self, id: u64, entry: Bytes, now: Instant) -> bool {
-        while let Some((since, oldest)) = self.known.front().copied()
-            && now.duration_since(since) > KNOWN_FOR
-        {
-            self.known.pop_front();
+        while let Some((_, oldest)) = self.known.pop_front_if(|(since, _)| now.duration_since(*since) > KNOWN_FOR) {
             self.ids.remove(&oldest);
         }
         if !self.ids.insert(id) {

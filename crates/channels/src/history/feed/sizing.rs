@@ -11,7 +11,7 @@ use crate::history::state::LogState;
 use crate::history::summary::HistorySummary;
 
 /// The age limit of a log that has revocations: about 30 years.
-const AGE_WITH_REVOCATIONS: Duration = Duration::from_secs(10_000 * 86_400);
+const AGE_WITH_REVOCATIONS: Duration = Duration::from_hours(10_000 * 24);
 
 impl Feed {
     /// How much the shared log must keep for this node, and for all nodes that have announced their histories in the

@@ -36,7 +36,7 @@ const LOSSES_SHARE: usize = 8;
 
 /// The time on a history's [clock](HistoryMemory::clock) at its epoch. It leaves space for messages that are older than
 /// the node.
-const CLOCK_AT_EPOCH: Duration = Duration::from_secs(100 * 365 * 86_400);
+const CLOCK_AT_EPOCH: Duration = Duration::from_hours(100 * 365 * 24);
 
 /// The kept messages by topic.
 #[derive(Debug)]

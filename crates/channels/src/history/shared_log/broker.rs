@@ -82,7 +82,7 @@ impl LogLimits {
 /// The bounds of the interval at which a node with nothing to send appends an empty entry, so that the log never
 /// becomes empty.
 const MIN_QUIET: Duration = Duration::from_secs(10);
-const MAX_QUIET: Duration = Duration::from_secs(600);
+const MAX_QUIET: Duration = Duration::from_mins(10);
 
 /// The interval at which a node with nothing to send appends an empty entry, in a log that keeps its entries for
 /// `max_age`.

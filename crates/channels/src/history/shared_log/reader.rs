@@ -492,7 +492,7 @@ mod tests {
             |offset| LogEntry { offset, entry: EntryContent { mark: offset as u32, messages: Vec::new() }.encode() };
         for &answer in answers {
             match answer {
-                Silence => now.instant += Duration::from_secs(360),
+                Silence => now.instant += Duration::from_mins(6),
                 Bounds(first, last) => reader.handle_bounds(LogBounds { first, last }, &feed, now.instant),
                 Read(first, last) => {
                     reader.poll_step(&feed, now.instant);

@@ -18,8 +18,7 @@ const REPAIR_STEP: usize = 240;
 fn new_node(world: &mut HistoryWorld) -> HistoryNode {
     let divisor = if world.random.chance(20) { 24 } else { 1 };
     let history = History::new().with_max_messages(120 / divisor as usize);
-    let node =
-        HistoryNode::revoking_for(Duration::from_secs(86_400) / divisor, history, world).with_late_answers(world);
+    let node = HistoryNode::revoking_for(Duration::from_hours(24) / divisor, history, world).with_late_answers(world);
     node.feed.state().checkpoints.share.setting =
         [None, Some(SHARE_BYTES / 2), Some(8 * SHARE_BYTES)][world.random.index(3)];
     node

@@ -29,7 +29,7 @@ impl DeployCluster {
     fn new(world: &mut HistoryWorld) -> Self {
         world.topics = (0..TOPICS).map(|number| format!("log:{number}").into()).collect();
         let max_bytes = if world.random.chance(70) { ROOMY } else { ROOMY / 2 };
-        let history = History::new().with_max_age(Duration::from_secs(86_400)).with_max_bytes(max_bytes);
+        let history = History::new().with_max_age(Duration::from_hours(24)).with_max_bytes(max_bytes);
         let history = history.with_max_messages(world.random.within(1..5) as usize);
         let nodes = (0..world.random.within(1..4)).map(|_| new_node(history, world)).collect();
         Self {

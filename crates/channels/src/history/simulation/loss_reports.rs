@@ -81,7 +81,7 @@ fn nodes_share_a_loss_report_only_if_they_have_lost_the_same() {
 
 #[test]
 fn a_loss_report_is_never_given_up_and_is_a_gap_for_a_node_that_was_behind() {
-    let (start, hour) = (Instant::now(), Duration::from_secs(3_600));
+    let (start, hour) = (Instant::now(), Duration::from_hours(1));
     let mut outbox = Outbox::<()>::new(hour, QueueAccount::default(), start);
     outbox.request_loss_report(9);
     assert!(matches!(outbox.poll_step(start, || 7), AppendStep::Append { .. }));

@@ -16,7 +16,7 @@ use crate::envelope::Envelope;
 const MAX_ENTRY_BYTES: usize = 1_500;
 
 /// How long a revocation lasts. No schedule takes that long.
-pub(super) const REVOKE_FOR: Duration = Duration::from_secs(86_400);
+pub(super) const REVOKE_FOR: Duration = Duration::from_hours(24);
 
 /// The message that the broker confirms.
 #[derive(Debug)]

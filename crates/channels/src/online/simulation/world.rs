@@ -198,9 +198,8 @@ impl World {
     fn carry_messages(&mut self, index: usize) {
         let now = self.now;
         while let sender = &mut self.nodes[index]
-            && sender.sent.front().is_some_and(|(at, _)| now >= sender.stalled_until.max(*at))
+            && let Some((_, message)) = sender.sent.pop_front_if(|(at, _)| now >= sender.stalled_until.max(*at))
         {
-            let (_, message) = sender.sent.pop_front().unwrap();
             let is_connected = now >= sender.cut_until;
             for node in &mut self.nodes {
                 let is_receiver = message.to.as_ref().map_or(node.name != message.from, |to| *to == node.name);
@@ -347,8 +346,7 @@ impl OnlineIo for Node {
 
     fn receive(&mut self) {
         let now = self.now;
-        while self.inbox.front().is_some_and(|(at, _)| now >= *at) {
-            let (_, message) = self.inbox.pop_front().unwrap();
+        while let Some((_, message)) = self.inbox.pop_front_if(|(at, _)| now >= *at) {
             self.state.handle_message(&message.from, &message.payload).expect("a valid message");
         }
     }

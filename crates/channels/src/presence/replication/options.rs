@@ -35,7 +35,7 @@ impl Default for ReplicationOptions {
             broadcast_period: PRESENCE_PERIOD,
             max_silent_periods: PRESENCE_SILENT_PERIODS,
             down_period: PRESENCE_GONE_AFTER,
-            permdown_period: Duration::from_secs(20 * 60),
+            permdown_period: Duration::from_mins(20),
             max_delta_size: MAX_DELTA_SIZE,
         }
     }
@@ -153,7 +153,7 @@ mod tests {
         let good = ReplicationOptions::new;
         assert_eq!(good().check(), Ok(()));
         assert_eq!(ReplicationOptions::fast().check(), Ok(()));
-        let (second, hour) = (Duration::from_secs(1), Duration::from_secs(3_600));
+        let (second, hour) = (Duration::from_secs(1), Duration::from_hours(1));
         for (options, expected) in [
             (good().with_broadcast_period(Duration::ZERO, 10), "broadcast_period is 0, expected more"),
             (good().with_broadcast_period(second, 0), "max_silent_periods is 0, expected more"),

@@ -16,7 +16,7 @@ use super::{Adapter, SuiteCluster, SuiteNode, TOPIC, expect};
 use crate::cluster::{Claim, Envelope, Leases};
 
 /// The duration of a lease that does not end during a test.
-pub(super) const LONG: Duration = Duration::from_secs(600);
+pub(super) const LONG: Duration = Duration::from_mins(10);
 
 /// The duration of a lease whose end a test waits for.
 const SHORT: Duration = Duration::from_secs(2);

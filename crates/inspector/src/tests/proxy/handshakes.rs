@@ -3,6 +3,8 @@
 //! A test called `cl_in4_..` covers row IN4 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it by
 //! name.
 
+use std::assert_matches;
+
 use http::{HeaderName, HeaderValue};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpListener, TcpSocket};
@@ -59,7 +61,7 @@ async fn cl_in4_what_is_wrong_with_an_answer_is_named() {
         let (url, options) = (proxy.url("/"), ConnectOptions::default());
         let agreed = format!("HTTP/1.1 101 Switching Protocols\r\n{fields}\r\n");
         let (outcome, ()) = tokio::join!(WebSocket::connect(&url, &options), answer(&listener, &agreed));
-        assert!(matches!(&outcome, Err(ConnectError::Response(error)) if *error == client_says), "{outcome:?}");
+        assert_matches!(&outcome, Err(ConnectError::Response(error)) if *error == client_says);
         let (connection, _) = proxy.ended().await;
         let found = connection.handshake.faults;
         assert_eq!(found.len(), faults.len(), "{found:?}");

@@ -3,6 +3,7 @@
 //! A test called `cl_in14_..` covers row IN14 of `conformance/protocols/rows/clients.tsv`; `cargo xtask spec` finds it
 //! by name.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use crate::proxy::ProxyOptions;
@@ -64,7 +65,7 @@ async fn cl_in14_bytes_arrive_as_they_are_and_messages_wait_for_the_end_of_other
     server.write_all(b"\x00\x02ll\x80\x01o\x81\x02").await.unwrap();
     assert_eq!(read(&mut client, 12).await, b"\x00\x02ll\x80\x01o\x82\x01x\x81\x02");
     let text = proxy.recorder.with_remote(1, |remote| remote.send(Side::Server, MessageKind::Text, b"\xff"));
-    assert!(matches!(text, Err(RemoteError::Invalid(_))), "{text:?}");
+    assert_matches!(text, Err(RemoteError::Invalid(_)));
 }
 
 #[tokio::test]

@@ -129,7 +129,7 @@ mod tests {
     use super::*;
     use crate::history::History;
 
-    const HOUR: Duration = Duration::from_secs(3_600);
+    const HOUR: Duration = Duration::from_hours(1);
 
     fn summary(pattern: &str, hours: u32, max_bytes: usize) -> HistorySummary {
         let history = History::new().with_max_age(hours * HOUR).with_max_bytes(max_bytes);
@@ -139,12 +139,12 @@ mod tests {
     #[test]
     fn the_highest_limits_of_each_pattern_count_until_no_node_has_named_them_for_long() {
         let (mut needs, now) = (LogNeeds::new(&[summary("a:*", 1, 100)], 0), Instant::now());
-        let own = LogLimits::new(HOUR + Duration::from_secs(660), 400);
+        let own = LogLimits::new(HOUR + Duration::from_mins(11), 400);
         assert_eq!(needs.limits(), own);
         for history in [summary("a:*", 1, 100), summary("a:*", 24, 1_000), summary("b:*", 1, 10)] {
             needs.add(&history, Duration::ZERO, now);
         }
-        assert_eq!(needs.limits(), LogLimits::new(24 * HOUR + Duration::from_secs(660), 4_040));
+        assert_eq!(needs.limits(), LogLimits::new(24 * HOUR + Duration::from_mins(11), 4_040));
         needs.expire(now + 24 * HOUR);
         assert_eq!(needs.limits().max_bytes, 4_000);
         needs.expire(now + 25 * HOUR);

@@ -283,9 +283,7 @@ impl RevocationCopies {
         self.backlog.rotate_left(random() as usize % self.backlog.len().max(1));
 
         let mut bytes = 0;
-        while self.backlog.front().is_some_and(|key| messages.is_empty() || bytes + key.size() <= max_bytes)
-            && let Some(key) = self.backlog.pop_front()
-        {
+        while let Some(key) = self.backlog.pop_front_if(|key| messages.is_empty() || bytes + key.size() <= max_bytes) {
             if let Some(known) = self.by_key.get_mut(&key).filter(|known| known.is_due(now.instant)) {
                 bytes += known.bytes;
                 known.due_at = Some(now.instant + RETRY_AFTER);
