@@ -62,10 +62,16 @@ impl Server {
     }
 
     pub(crate) fn start_with(extend: impl FnOnce(Endpoint) -> Endpoint) -> io::Result<Self> {
-        let listen = SocketAddr::from(([127, 0, 0, 1], 0));
-        let endpoint = Endpoint::new(Config::new().with_listen(listen).with_threads(1)).socket::<User>("/socket");
+        Self::serve(extend(Endpoint::new(Self::config()).socket::<User>("/socket")))
+    }
+
+    pub(crate) fn config() -> Config {
+        Config::new().with_listen(SocketAddr::from(([127, 0, 0, 1], 0))).with_threads(1)
+    }
+
+    pub(crate) fn serve(endpoint: Endpoint) -> io::Result<Self> {
         let handle = endpoint.handle();
-        let running = extend(endpoint).start(not_found()).map_err(Error::other)?;
+        let running = endpoint.start(not_found()).map_err(Error::other)?;
         Ok(Self { running, handle })
     }
 
@@ -95,6 +101,13 @@ impl Client {
         read_until(&mut stream, "\r\n\r\n")?;
         let mask_key = || [0x91, 0x37, 0x5E, 0xC3];
         Ok(Self { stream, protocol: Connection::new(Role::Client { mask_key }, Limits::DEFAULT) })
+    }
+
+    /// Joins a topic, and asks for its history, which must be empty.
+    pub(crate) fn join_with_history(&mut self, topic: &str) -> io::Result<()> {
+        self.ask(&format!(r#"["1","1","{topic}","phx_join",{{"phx_history":{{}}}}]"#), r#""status":"ok"}]"#)?;
+        // The event `phx_history` follows the reply.
+        self.expect("}]")
     }
 
     /// Sends a message and receives its answer, which must end with `end`.

@@ -5,6 +5,7 @@
 //! the line of the same name in instructions.tsv.
 
 mod channels;
+mod connect;
 mod echo_loop;
 mod notification;
 #[path = "../../src/load/typed/order.rs"]
@@ -41,6 +42,10 @@ enum Work {
     Notification,
     /// The same with an order of this many bytes: JSON with many objects, strings and numbers.
     OrderNotification(usize),
+    /// The same as `Notification`, and also accepts and closes the backend's connection.
+    NewConnection,
+    /// Accepts a user of the standalone server, verifies the token, and lets the user join a topic with a history.
+    Connect,
     /// Echoes a batch of messages in a loop of `recv` and `send`.
     Loop,
 }
@@ -54,7 +59,9 @@ impl Work {
             Self::Reply => "*Multiplexer*Handler*handle_message",
             // All threads of the server begin in this function of the standard library. The clients are on the main
             // thread, which does not.
-            Self::Notification | Self::OrderNotification(_) | Self::Loop => "*::thread_start",
+            Self::Notification | Self::OrderNotification(_) | Self::NewConnection | Self::Connect | Self::Loop => {
+                "*::thread_start"
+            }
             _ => "*measured*",
         }
     }
@@ -63,7 +70,7 @@ impl Work {
 const ASCII: &str = "The quick brown fox jumps over the lazy dog. ";
 const NONASCII: &str = "größe 水 κόσμε 🐦 hello ";
 
-const OPERATIONS: [Operation; 15] = [
+const OPERATIONS: [Operation; 17] = [
     Operation { name: "read binary 20 B", count: 1000, work: Work::Read(MessageKind::Binary, ASCII, 20) },
     Operation { name: "read text 20 B", count: 1000, work: Work::Read(MessageKind::Text, ASCII, 20) },
     Operation { name: "read binary 1 KiB", count: 1000, work: Work::Read(MessageKind::Binary, ASCII, 1024) },
@@ -78,6 +85,8 @@ const OPERATIONS: [Operation; 15] = [
     Operation { name: "broadcast to 1000", count: 10, work: Work::Broadcast(1000) },
     Operation { name: "notification 64 B", count: 50, work: Work::Notification },
     Operation { name: "notification 4 KiB", count: 50, work: Work::OrderNotification(4096) },
+    Operation { name: "notification, new connection", count: 50, work: Work::NewConnection },
+    Operation { name: "connect and join", count: 50, work: Work::Connect },
     Operation { name: "loop echo 16 x 64 B", count: 50, work: Work::Loop },
 ];
 
@@ -150,6 +159,8 @@ fn run(operation: &Operation) -> Result<usize, Box<dyn Error>> {
         Work::Loop => Ok(echo_loop::echo_batches(operation.count)?),
         Work::Notification => Ok(notification::notify(channels::PAYLOAD, operation.count)?),
         Work::OrderNotification(size) => Ok(notification::notify(&order::order(size).to_string(), operation.count)?),
+        Work::NewConnection => Ok(notification::notify_on_new_connections(channels::PAYLOAD, operation.count)?),
+        Work::Connect => connect::connect_and_join(operation.count),
     }
 }
 
