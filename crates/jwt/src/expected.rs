@@ -2,10 +2,11 @@
 
 use std::time::{Duration, SystemTime};
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use crate::error::Cause;
 use crate::kind;
+use crate::object::JsonObject;
 use crate::times;
 
 /// The end of the year 9999, which `SystemTime` can hold on every system. A later `exp` counts as this time.
@@ -51,30 +52,40 @@ impl ExpectedClaims {
 
     /// Checks the claims of a token at the time `now`. Returns the time at which the token expires, including the
     /// leeway.
-    pub(crate) fn check(&self, claims: &Map<String, Value>, now: SystemTime) -> Result<SystemTime, Cause> {
+    pub(crate) fn check(&self, claims: &JsonObject<'_>, now: SystemTime) -> Result<SystemTime, Cause> {
         kind::check_claims(claims)?;
         self.check_parties(claims)?;
         if let Some(claim) = self.text_claim
-            && !claims.get(claim).is_some_and(Value::is_string)
+            && claims.text(claim).is_none()
         {
             return Err(Cause::RequiredClaim(format!("expected a string as {claim}")));
         }
+        self.check_times(claims.get("exp").as_ref(), claims.get("nbf").as_ref(), now)
+    }
+
+    /// Checks that a token is valid at the time `now`, and returns when it expires.
+    pub(crate) fn check_times(
+        &self,
+        exp: Option<&Value>,
+        nbf: Option<&Value>,
+        now: SystemTime,
+    ) -> Result<SystemTime, Cause> {
         let no_time = |name| format!("expected seconds of Unix time as {name}");
-        let exp = claims.get("exp").filter(|exp| !exp.is_null());
+        let exp = exp.filter(|exp| !exp.is_null());
         let exp =
             exp.ok_or_else(|| Cause::RequiredClaim("expected an exp, found none; a token must expire".to_owned()))?;
         let exp = times::seconds(exp).ok_or_else(|| Cause::RequiredClaim(no_time("exp")))?.min(LATEST_SECONDS);
-        let nbf = claims.get("nbf").filter(|nbf| !nbf.is_null());
+        let nbf = nbf.filter(|nbf| !nbf.is_null());
         let nbf = nbf.map(|nbf| times::seconds(nbf).ok_or_else(|| Cause::Claims(no_time("nbf")))).transpose()?;
         times::check(exp, nbf, self.leeway, now)?;
         times::end(exp, self.leeway).ok_or_else(|| Cause::RequiredClaim(no_time("exp")))
     }
 
     /// Checks who has issued a token, and for whom.
-    pub(crate) fn check_parties(&self, claims: &Map<String, Value>) -> Result<(), Cause> {
-        self.check_issuer(claims.get("iss"))?;
+    pub(crate) fn check_parties(&self, claims: &JsonObject<'_>) -> Result<(), Cause> {
+        self.check_issuer(claims.get("iss").as_ref())?;
         let Some(claim) = &self.audience_claim else { return Ok(()) };
-        self.check_audience(claim, claims.get(claim))
+        self.check_audience(claim, claims.get(claim).as_ref())
     }
 
     fn check_issuer(&self, found: Option<&Value>) -> Result<(), Cause> {
@@ -133,7 +144,8 @@ mod tests {
         fn a_token_is_refused_from_the_very_time_that_it_expires_at(exp in 1e3..1e13f64, leeway_ms in 0..200_000u64) {
             let mut expected = ExpectedClaims::new();
             expected.set_leeway(Duration::from_millis(leeway_ms));
-            let claims = Map::from_iter([("exp".to_owned(), json!(exp))]);
+            let json = json!({ "exp": exp }).to_string();
+            let claims = JsonObject::parse(&json).unwrap();
             let end = expected.check(&claims, UNIX_EPOCH).unwrap();
             prop_assert_eq!(expected.check(&claims, end - Duration::from_micros(1)).ok(), Some(end));
             prop_assert!(matches!(expected.check(&claims, end), Err(Cause::Expired(_))));

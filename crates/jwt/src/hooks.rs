@@ -4,6 +4,7 @@ pub use crate::error::Cause;
 use crate::jwks;
 pub use crate::jwks::{JwkError, why_unusable};
 pub use crate::key::{Key, MIN_SECRET_BYTES};
+pub use crate::object::{JsonObject, string};
 pub use crate::published::{Published, read as read_published};
 pub use crate::times::seconds;
 pub use crate::verifier::{expires_at, verifier_from_keys, verify_and_show, verify_now};

@@ -3,9 +3,8 @@
 //!
 //! The lists name what is refused, because issuers give their login tokens all sorts of types, or none.
 
-use serde_json::{Map, Value};
-
 use crate::error::Cause;
+use crate::object::JsonObject;
 
 /// The values of the header's `typ` that show that a token is not for a login.
 const OTHER_TYPES: [&str; 6] = [
@@ -28,17 +27,22 @@ const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
 /// Refuses a header whose `typ` is one of `OTHER_TYPES`. `typ` is a media type, so letter case and the prefix
 /// `application/` are ignored (RFC 7515 §4.1.9).
 pub(crate) fn check_type(typ: &str) -> Result<(), Cause> {
-    let typ = typ.to_ascii_lowercase();
-    let typ = typ.strip_prefix("application/").unwrap_or(&typ);
-    if OTHER_TYPES.contains(&typ) { Err(Cause::Kind(format!("a token of the typ {typ}"))) } else { Ok(()) }
+    let subtype = match typ.split_once('/') {
+        Some((top, subtype)) if top.eq_ignore_ascii_case("application") => subtype,
+        _ => typ,
+    };
+    match OTHER_TYPES.iter().find(|other| other.eq_ignore_ascii_case(subtype)) {
+        Some(other) => Err(Cause::Kind(format!("a token of the typ {other}"))),
+        None => Ok(()),
+    }
 }
 
-pub(crate) fn check_claims(claims: &Map<String, Value>) -> Result<(), Cause> {
+pub(crate) fn check_claims(claims: &JsonObject<'_>) -> Result<(), Cause> {
     if claims.get("events").is_some_and(|events| events.get(LOGOUT_EVENT).is_some()) {
         return Err(Cause::Kind("a logout token".to_owned()));
     }
     for (name, mark) in REFRESH_CLAIMS {
-        if claims.get(name).and_then(Value::as_str).is_some_and(|found| found.eq_ignore_ascii_case(mark)) {
+        if claims.text(name).is_some_and(|found| found.eq_ignore_ascii_case(mark)) {
             return Err(Cause::Kind(format!("a refresh token: its {name} is {mark}")));
         }
     }

@@ -35,6 +35,7 @@ pub mod hooks;
 mod jwks;
 mod key;
 mod kind;
+mod object;
 mod other_service;
 mod parts;
 mod pem;

@@ -2,10 +2,11 @@
 //!
 //! The claims that this file reads may be forged. They change only the text of a refusal.
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use crate::error::Cause;
 use crate::expected::ExpectedClaims;
+use crate::object::JsonObject;
 use crate::token::UnverifiedToken;
 
 const GRAPH_AUDIENCES: [&str; 2] = ["00000003-0000-0000-c000-000000000000", "https://graph.microsoft.com"];
@@ -35,8 +36,8 @@ pub(crate) fn explain(cause: Cause, token: &UnverifiedToken<'_>, expected: &Expe
     }
 }
 
-fn about_issuer(claims: &Map<String, Value>, expected: &ExpectedClaims) -> &'static str {
-    let found = claims.get("iss").and_then(Value::as_str).unwrap_or_default();
+fn about_issuer(claims: &JsonObject<'_>, expected: &ExpectedClaims) -> &'static str {
+    let found = claims.text("iss").unwrap_or_default();
     let accepts = |is_like: &dyn Fn(&str) -> bool| expected.issuers.iter().any(|issuer| is_like(issuer));
     if accepts(&|issuer| issuer.trim_end_matches('/') == found.trim_end_matches('/')) {
         "they differ only in the slash at the end"
@@ -47,14 +48,15 @@ fn about_issuer(claims: &Map<String, Value>, expected: &ExpectedClaims) -> &'sta
     }
 }
 
-fn about_audience(claims: &Map<String, Value>, expected: &ExpectedClaims) -> &'static str {
+fn about_audience(claims: &JsonObject<'_>, expected: &ExpectedClaims) -> &'static str {
     let audience = only_audience(claims);
-    let client_id = claims.get("client_id").and_then(Value::as_str);
+    let client_id = claims.text("client_id");
     if audience.ends_with("/userinfo") {
         "it is only for the provider's userinfo endpoint: the page must request a token for the audience of your API"
     } else if audience == "account" {
         "it is probably a token of Keycloak: add a mapper of the type Audience for your API"
-    } else if !claims.contains_key("aud") && expected.audiences.iter().any(|accepted| Some(&**accepted) == client_id) {
+    } else if claims.raw("aud").is_none() && client_id.is_some_and(|id| expected.audiences.iter().any(|own| *own == id))
+    {
         "it has the audience in client_id, as those of Cognito do: use --audience-claim or Verifier::with_audience_claim"
     } else {
         "it was probably issued for another service: the page must request a token for your API"
@@ -62,10 +64,10 @@ fn about_audience(claims: &Map<String, Value>, expected: &ExpectedClaims) -> &'s
 }
 
 /// The token's `aud` if it names exactly one audience; otherwise empty.
-fn only_audience(claims: &Map<String, Value>) -> &str {
+fn only_audience(claims: &JsonObject<'_>) -> String {
     let audience = match claims.get("aud") {
-        Some(Value::Array(list)) if list.len() == 1 => list.first(),
+        Some(Value::Array(mut list)) if list.len() == 1 => list.pop(),
         other => other,
     };
-    audience.and_then(Value::as_str).unwrap_or_default()
+    if let Some(Value::String(audience)) = audience { audience } else { String::new() }
 }

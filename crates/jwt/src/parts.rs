@@ -4,17 +4,17 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::Algorithm;
 use ring::hmac;
-use serde_json::{Map, Value};
-use wingbeat_phoenix::hooks::from_json;
 
 use crate::key::Key;
+use crate::object::JsonObject;
 use crate::signature;
 
 /// The decoded parts of a token that is not verified yet.
 pub(crate) struct TokenParts<'a> {
     /// The header and the claims, as they were signed.
     signed: &'a str,
-    claims: Vec<u8>,
+    /// Empty if the claims are not text.
+    pub(crate) claims_json: String,
     signature: Vec<u8>,
 }
 
@@ -24,7 +24,8 @@ impl<'a> TokenParts<'a> {
         let (signed, signature) = token.rsplit_once('.')?;
         let (_, claims) = signed.split_once('.')?;
         let decode = |part: &str| URL_SAFE_NO_PAD.decode(part).ok();
-        Some(Self { signed, claims: decode(claims)?, signature: decode(signature)? })
+        let claims_json = String::from_utf8(decode(claims)?).unwrap_or_default();
+        Some(Self { signed, claims_json, signature: decode(signature)? })
     }
 
     /// Whether `key` has signed the token with `algorithm`.
@@ -36,13 +37,7 @@ impl<'a> TokenParts<'a> {
     }
 
     /// Parses the claims; `None` if they are not a JSON object.
-    pub(crate) fn claims(&self) -> Option<Map<String, Value>> {
-        // An issuer that shortens a user's name may cut an emoji in half, which leaves half a surrogate pair in the
-        // JSON. `from_json` accepts that.
-        from_json(self.claims_json()?).ok()
-    }
-
-    pub(crate) fn claims_json(&self) -> Option<&str> {
-        str::from_utf8(&self.claims).ok()
+    pub(crate) fn claims(&self) -> Option<JsonObject<'_>> {
+        JsonObject::parse(&self.claims_json)
     }
 }

@@ -4,12 +4,12 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, AlgorithmFamily};
-use serde_json::{Map, Value};
 use wingbeat_phoenix::hooks::shorten;
 
 use crate::error::Cause;
 use crate::key::Key;
 use crate::kind;
+use crate::object::JsonObject;
 use crate::parts::TokenParts;
 
 /// A token that is not verified yet.
@@ -35,23 +35,27 @@ impl<'a> UnverifiedToken<'a> {
         let malformed = |why: &str| Cause::Malformed(why.to_owned());
         check_form(token).map_err(Cause::Malformed)?;
         let header = token.split('.').next().and_then(|header| URL_SAFE_NO_PAD.decode(header).ok());
-        let header: Option<Map<String, Value>> = header.and_then(|header| serde_json::from_slice(&header).ok());
+        let header = header.as_deref().and_then(|header| JsonObject::parse(str::from_utf8(header).ok()?));
         let header = header.ok_or_else(|| malformed("expected a JSON object in base64url as its header"))?;
         // RFC 7515 §4.1.11: a recipient that does not understand a critical extension must refuse the token.
-        if header.contains_key("crit") {
+        if header.raw("crit").is_some() {
             return Err(malformed("its header has crit, and no extension is supported"));
         }
-        let text = |name| header.get(name).and_then(Value::as_str);
-        if let Some(typ) = text("typ") {
-            kind::check_type(typ)?;
+        if let Some(typ) = header.text("typ") {
+            kind::check_type(&typ)?;
         }
-        let algorithm = match text("alg").ok_or_else(|| malformed("its header has no alg"))? {
+        let algorithm = match &*header.text("alg").ok_or_else(|| malformed("its header has no alg"))? {
             "Ed25519" => Algorithm::EdDSA, // the name in RFC 9864
             name => name.parse().map_err(|_| Cause::UnknownAlgorithm(shorten(name).to_owned()))?,
         };
         let parts =
             TokenParts::split(token).ok_or_else(|| malformed("expected base64url without padding in its parts"))?;
-        Ok(Self { algorithm, kid: text("kid").map(str::to_owned), has_nonce: header.contains_key("nonce"), parts })
+        Ok(Self {
+            algorithm,
+            kid: header.text("kid").map(String::from),
+            has_nonce: header.raw("nonce").is_some(),
+            parts,
+        })
     }
 
     /// Checks that one of `keys` has signed the token.

@@ -4,21 +4,26 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 use wingbeat_channels::token::Validity;
+
+use crate::object::JsonObject;
 
 /// How far `iat` may be in the future, because the issuer's clock may be ahead. Without a limit, no revocation would
 /// ever apply to a token whose `iat` is in milliseconds.
 const MAX_AHEAD: Duration = Duration::from_secs(60);
 
-pub(crate) fn read(claims: &Map<String, Value>, expires_at: SystemTime, now: SystemTime) -> Validity {
+pub(crate) fn read(claims: &JsonObject<'_>, expires_at: SystemTime, now: SystemTime) -> Validity {
     let issued_at = claims.get("iat").and_then(time).filter(|issued_at| *issued_at <= now + MAX_AHEAD);
-    let number = claims.get("sid").and_then(Value::as_u64).map(|number| number.to_string());
-    let session = claims.get("sid").and_then(Value::as_str).or(number.as_deref());
-    Validity::new(issued_at, Some(expires_at), session)
+    let session = match claims.get("sid") {
+        Some(Value::String(text)) => Some(text),
+        Some(Value::Number(number)) if number.is_u64() => Some(number.to_string()),
+        _ => None,
+    };
+    Validity::new(issued_at, Some(expires_at), session.as_deref())
 }
 
-fn time(seconds: &Value) -> Option<SystemTime> {
+fn time(seconds: Value) -> Option<SystemTime> {
     UNIX_EPOCH.checked_add(Duration::try_from_secs_f64(seconds.as_f64()?).ok()?)
 }
 
@@ -41,7 +46,7 @@ mod tests {
             (json!({ "iat": "900", "sid": null }), None, None),
             (json!({ "iat": 1e300, "sid": ["abc"] }), None, None),
         ] {
-            let validity = read(claims.as_object().unwrap(), at(2000.0), at(1000.0));
+            let validity = read(&JsonObject::parse(&claims.to_string()).unwrap(), at(2000.0), at(1000.0));
             assert_eq!(validity, Validity::new(issued_at.map(at), Some(at(2000.0)), session), "{claims}");
         }
     }

@@ -236,14 +236,12 @@ impl Verifier {
         &self,
         token: impl Into<Option<&str>>,
     ) -> Result<Verified<T>, VerifyError> {
-        verify_and_show(self, token.into(), |_| {}).await
+        let Verified { claims, expires_at, validity } = verify_and_show(self, token.into(), |_| {}).await?;
+        let claims = parse_claims(&claims).map_err(|cause| self.refuse(cause))?;
+        Ok(Verified { claims, expires_at, validity })
     }
 
-    async fn check<T: DeserializeOwned>(
-        &self,
-        token: Option<&str>,
-        show: impl FnOnce(&str),
-    ) -> Result<Verified<T>, Cause> {
+    async fn check(&self, token: Option<&str>, show: impl FnOnce(&str)) -> Result<Verified<String>, Cause> {
         let token = token.map(str::trim).filter(|token| !token.is_empty()).ok_or(Cause::Missing)?;
         if token.len() > MAX_TOKEN_BYTES {
             return Err(Cause::Malformed(format!("expected at most {MAX_TOKEN_BYTES} bytes, found {}", token.len())));
@@ -256,14 +254,9 @@ impl Verifier {
             (Err(_), Some(provider)) if !token.needs_secret() => self.check_with_provider(provider, &token).await,
             (signed, _) => signed,
         };
-        let json = token.parts.claims_json().unwrap_or_default();
-        let checked = signed.and_then(|()| self.check_claims(&token).inspect_err(|_| show(json)));
-        let Verified { expires_at, validity, .. } =
-            checked.map_err(|cause| other_service::explain(cause, &token, &self.expected))?;
-        // The error keeps only an outline, because the errors of serde quote the values of claims, which are personal
-        // data.
-        let claims = from_json(json);
-        let claims = claims.map_err(|error| Cause::Claims(PayloadError::Json(error).outline()))?;
+        let checked = signed.and_then(|()| self.check_claims(&token).inspect_err(|_| show(&token.parts.claims_json)));
+        let (expires_at, validity) = checked.map_err(|cause| other_service::explain(cause, &token, &self.expected))?;
+        let claims = token.parts.claims_json;
         Ok(Verified { claims, expires_at, validity })
     }
 
@@ -283,11 +276,17 @@ impl Verifier {
         }
     }
 
-    fn check_claims(&self, token: &UnverifiedToken<'_>) -> Result<Verified<Map<String, Value>>, Cause> {
+    /// Checks the claims, and returns when the token expires and what decides whether it is revoked.
+    fn check_claims(&self, token: &UnverifiedToken<'_>) -> Result<(SystemTime, Validity), Cause> {
         let claims = token.parts.claims().ok_or_else(|| Cause::Claims("expected a JSON object".to_owned()))?;
         let now = wall_time();
         let expires_at = self.expected.check(&claims, now)?;
-        Ok(Verified { validity: validity::read(&claims, expires_at, now), expires_at, claims })
+        Ok((expires_at, validity::read(&claims, expires_at, now)))
+    }
+
+    fn refuse(&self, cause: Cause) -> VerifyError {
+        self.log(&cause);
+        VerifyError(cause)
     }
 
     fn log(&self, cause: &Cause) {
@@ -299,17 +298,22 @@ impl Verifier {
     }
 }
 
-/// Calls [`Verifier::verify`]. If the token's signature is valid but its claims are rejected, as after its expiry, calls
-/// `show` with the JSON of the claims.
+fn parse_claims<T: DeserializeOwned>(json: &str) -> Result<T, Cause> {
+    // The error keeps only an outline, because the errors of serde quote the values of claims, which are personal data.
+    from_json(json).map_err(|error| Cause::Claims(PayloadError::Json(error).outline()))
+}
+
+/// As [`Verifier::verify`], but returns the claims as JSON. If the token's signature is valid but its claims are
+/// rejected, as after its expiry, calls `show` with that JSON.
 ///
 /// # Errors
 /// The token is invalid.
-pub async fn verify_and_show<T: DeserializeOwned>(
+pub async fn verify_and_show(
     verifier: &Verifier,
     token: Option<&str>,
     show: impl FnOnce(&str),
-) -> Result<Verified<T>, VerifyError> {
-    verifier.check(token, show).await.inspect_err(|cause| verifier.log(cause)).map_err(VerifyError)
+) -> Result<Verified<String>, VerifyError> {
+    verifier.check(token, show).await.map_err(|cause| verifier.refuse(cause))
 }
 
 /// Accepts tokens for any audience that are signed with one of `keys`, and have a string as `required_claim`.
@@ -327,15 +331,16 @@ pub fn verifier_from_keys(keys: impl IntoIterator<Item = Key>, required_claim: &
 pub fn verify_now(verifier: &Verifier, token: &str) -> Result<Verified<Map<String, Value>>, Cause> {
     let token = UnverifiedToken::parse(token)?;
     token.check_signature(&verifier.keys, WithoutKid::UnnamedKeys)?;
-    verifier.check_claims(&token)
+    let (expires_at, validity) = verifier.check_claims(&token)?;
+    Ok(Verified { claims: parse_claims(&token.parts.claims_json)?, expires_at, validity })
 }
 
-/// Checks claims whose signature was verified before, and returns the time from which they are rejected.
+/// Checks the times of claims that were verified before, and returns the time from which they are rejected.
 ///
 /// # Errors
 /// Returns an error if they are not valid at this time.
 pub fn expires_at(verifier: &Verifier, claims: &Map<String, Value>) -> Result<SystemTime, Cause> {
-    verifier.expected.check(claims, wall_time())
+    verifier.expected.check_times(claims.get("exp"), claims.get("nbf"), wall_time())
 }
 
 /// Prints no part of a key.

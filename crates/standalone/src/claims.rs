@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use serde::Deserialize;
 use serde_json::value::RawValue;
+use wingbeat::jwt::hooks::{JsonObject, string};
 
 use crate::rules::{ClaimValues, Placeholders, Rights, SUB, TopicRule};
 
@@ -28,17 +28,6 @@ pub(crate) struct ClaimNames {
     /// The claim with the id of the user.
     pub(crate) user: Box<str>,
     in_patterns: BTreeSet<Arc<str>>,
-}
-
-/// The claims with fixed names, as the token has them. `null` counts as missing.
-#[derive(Deserialize)]
-struct RawClaims<'a> {
-    #[serde(borrow)]
-    sub: Option<&'a RawValue>,
-    iat: Option<&'a RawValue>,
-    sid: Option<&'a RawValue>,
-    info: Option<&'a RawValue>,
-    topics: Option<&'a RawValue>,
 }
 
 /// The checked claims of a token: its user, its times, and the rules that give the user rights in topics.
@@ -66,26 +55,30 @@ impl ClaimNames {
 
     /// The id of the user in `json`, the object with all claims of a token.
     pub(crate) fn user_in(&self, json: &str) -> Option<Box<str>> {
-        user_id(find(json, &self.user)).ok()
+        user_id(find(&JsonObject::parse(json)?, &self.user)).ok()
     }
 }
 
 impl UserClaims {
     /// `json` is the object with all claims of a token.
     pub(crate) fn read(json: &str, names: &ClaimNames, expires_at: SystemTime) -> Result<Self, String> {
-        let raw: RawClaims<'_> =
-            serde_json::from_str(json).map_err(|_| "the token's claims are invalid: expected each claim only once")?;
+        let claims = JsonObject::parse(json).ok_or("the token's claims are invalid: expected a JSON object")?;
+        let sub = only(&claims, SUB)?;
+        let iat = only(&claims, "iat")?;
+        let sid = only(&claims, "sid")?;
+        let info = only(&claims, "info")?;
+        let topics = only(&claims, "topics")?;
         if expires_at > UNIX_EPOCH + LATEST_EXPIRY {
             return Err(named("exp")("expected seconds since 1970, found milliseconds".into()));
         }
-        let user = if *names.user == *SUB { raw.sub } else { find(json, &names.user) };
+        let user = if *names.user == *SUB { sub } else { find(&claims, &names.user) };
         Ok(Self {
             sub: user_id(user).map_err(named(&names.user))?,
-            issued_at: raw.iat.map(|iat| issued_at(iat.get())).transpose().map_err(named("iat"))?,
-            session: raw.sid.and_then(text).filter(|sid| !sid.is_empty()),
+            issued_at: iat.map(|iat| issued_at(iat.get())).transpose().map_err(named("iat"))?,
+            session: sid.and_then(text).filter(|sid| !sid.is_empty()),
             expires_at,
-            rare: RareClaims::read(json, raw.info, names)?,
-            rules: rules(raw.topics.map_or("{}", as_map)).map_err(named("topics"))?,
+            rare: RareClaims::read(&claims, info, names)?,
+            rules: topics.map(as_map).map(rules).transpose().map_err(named("topics"))?.unwrap_or_default(),
         })
     }
 
@@ -101,9 +94,13 @@ impl UserClaims {
 
 impl RareClaims {
     /// Returns `None` if the token has no `info`, and no pattern names a claim.
-    fn read(json: &str, raw_info: Option<&RawValue>, names: &ClaimNames) -> Result<Option<Box<Self>>, String> {
+    fn read(
+        claims: &JsonObject<'_>,
+        raw_info: Option<&RawValue>,
+        names: &ClaimNames,
+    ) -> Result<Option<Box<Self>>, String> {
         let info = raw_info.map(as_map).map(info).transpose().map_err(named("info"))?;
-        let in_patterns: Box<[_]> = names.in_patterns.iter().map(|name| values(json, name)).collect();
+        let in_patterns: Box<[_]> = names.in_patterns.iter().map(|name| values(claims, name)).collect();
         if info.is_none() && in_patterns.is_empty() {
             return Ok(None);
         }
@@ -111,22 +108,31 @@ impl RareClaims {
     }
 }
 
-/// Finds a claim in the object `json`. A dot in `name` leads into a nested object, but it can also be a part of a key,
-/// as in `https://example.com/org`. The longest key that the object has decides.
-fn find<'a>(json: &'a str, name: &str) -> Option<&'a RawValue> {
-    let object: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
+/// Finds a claim with a fixed name. `null` counts as missing.
+fn only<'a>(claims: &JsonObject<'a>, name: &str) -> Result<Option<&'a RawValue>, &'static str> {
+    let mut values = claims.all(name);
+    let first = values.next();
+    if values.next().is_some() {
+        return Err("the token's claims are invalid: expected each claim only once");
+    }
+    Ok(first.filter(|value| value.get() != "null"))
+}
+
+/// Finds a claim in `object`. A dot in `name` leads into a nested object, but it can also be a part of a key, as in
+/// `https://example.com/org`. The longest key that the object has decides.
+fn find<'a>(object: &JsonObject<'a>, name: &str) -> Option<&'a RawValue> {
     let mut keys = std::iter::successors(Some(name), |key| Some(key.rsplit_once('.')?.0));
-    let (key, value) = keys.find_map(|key| object.get_key_value(key))?;
+    let (key, value) = keys.find_map(|key| Some((key, object.raw(key)?)))?;
     match name[key.len()..].strip_prefix('.') {
-        Some(inner_name) => find(value.get(), inner_name),
+        Some(inner_name) => find(&JsonObject::parse(value.get())?, inner_name),
         None => Some(value),
     }
 }
 
 /// Reads a claim that a pattern names: one value, or a list. A value that cannot be a segment of a topic is
 /// ignored: it gives no right, but the token stays valid.
-fn values(json: &str, name: &Arc<str>) -> ClaimValues {
-    let listed = find(json, name).map(|claim| serde_json::from_str(claim.get()).unwrap_or_else(|_| vec![claim]));
+fn values(claims: &JsonObject<'_>, name: &Arc<str>) -> ClaimValues {
+    let listed = find(claims, name).map(|claim| serde_json::from_str(claim.get()).unwrap_or_else(|_| vec![claim]));
     ClaimValues::new(name.clone(), listed.into_iter().flatten().filter_map(text))
 }
 
@@ -141,7 +147,9 @@ fn user_id(claim: Option<&RawValue>) -> Result<Box<str>, String> {
 fn text(json: &RawValue) -> Option<Box<str>> {
     match json.get() {
         digits if digits.bytes().all(|byte| byte.is_ascii_digit()) => Some(digits.into()),
-        other => serde_json::from_str(other).ok(),
+        // Half a surrogate pair would become U+FFFD, so two ids could become the same.
+        escaped if escaped.contains('\\') => serde_json::from_str(escaped).ok(),
+        _ => string(json).map(Box::from),
     }
 }
 

@@ -10,7 +10,6 @@ use std::ops::BitOr;
 use std::sync::Once;
 use std::time::Duration;
 
-use serde_json::value::RawValue;
 use wingbeat::channels::hooks::{check_token, has_broker, with_logged_cause};
 use wingbeat::jwt::Verifier;
 use wingbeat::jwt::hooks::verify_and_show;
@@ -52,8 +51,7 @@ impl AccessRules {
         let no_key = || logged(Refusal::reason("this server has no key for tokens; connect without one"), None);
         let verifier = self.verifier.as_ref().ok_or_else(no_key)?;
         let mut signed_user = None;
-        let verified = verify_and_show::<Box<RawValue>>(verifier, token, |json| signed_user = self.names.user_in(json));
-        let verified = verified.await;
+        let verified = verify_and_show(verifier, token, |json| signed_user = self.names.user_in(json)).await;
         let verified = verified.map_err(|error| match &signed_user {
             // The client learns only that its token is invalid.
             Some(user) if !error.is_expired() => {
@@ -62,7 +60,7 @@ impl AccessRules {
             }
             user => name_user(error.into(), user.as_deref()),
         })?;
-        let json = verified.claims.get();
+        let json = &verified.claims;
         let claims = UserClaims::read(json, &self.names, verified.expires_at).map_err(|why| {
             let user = self.names.user_in(json);
             name_user(logged(Refusal::reason(why), user.as_deref()), user.as_deref())
