@@ -20,6 +20,7 @@ pub(crate) mod running;
 pub(crate) mod service_hold;
 pub(crate) mod shutdown;
 mod spread;
+mod stand_in;
 pub(crate) mod state;
 #[cfg(feature = "tls")]
 pub(crate) mod tls;

@@ -9,8 +9,8 @@ use crate::error::Error;
 use crate::event_loop::EventLoop;
 use crate::event_loop::handshake::Handshakes;
 use crate::id::WorkerId;
-use crate::server::failure;
 use crate::server::state::ServerState;
+use crate::server::{failure, stand_in};
 use crate::system::Acceptor;
 use crate::worker::inbox::InboxReceiver;
 use crate::worker::own_task;
@@ -43,9 +43,7 @@ pub(super) fn spawn_worker(
                     own_task::track();
                 }
                 let _ = started.send(Ok(()));
-                // tokio polls this future after at most 61 tasks. As a task, the worker would save a system call when
-                // another task wakes it, but all its connections would wait behind every ready task.
-                failure::run_or_exit(|| runtime.block_on(worker.run()));
+                failure::run_or_exit(|| runtime.block_on(stand_in::run(worker.run())));
                 end(runtime, server, done);
             }
             Err(error) => {
