@@ -116,7 +116,11 @@ fn accept_some(
     is_private: bool,
     mut admit: impl FnMut(Socket, Option<SocketAddr>),
 ) -> Option<Instant> {
-    for _ in 0..ACCEPTS_PER_TURN {
+    for attempt in 0..ACCEPTS_PER_TURN {
+        // Most connections arrive alone, and an accept that finds none takes much longer than this question.
+        if attempt == 1 && acceptor.is_empty() {
+            return None;
+        }
         if !descriptors.may_accept(acceptor, is_private) {
             return Some(clock::now() + DESCRIPTOR_PAUSE);
         }

@@ -2,13 +2,14 @@
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener};
-use std::os::fd::{AsFd, AsRawFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use mio::event::Source;
+use rustix::event::{PollFd, PollFlags, Timespec};
 use socket2::{Domain, SockAddr, Socket as RawSocket, Type};
 
 use super::Socket;
@@ -84,13 +85,22 @@ impl Acceptor {
         }
     }
 
+    /// Whether it is certain that no connection waits. The next one then causes a readiness event.
+    pub(crate) fn is_empty(&self) -> bool {
+        let mut listener = [PollFd::from_borrowed_fd(self.descriptor(), PollFlags::IN)];
+        rustix::event::poll(&mut listener, Some(&Timespec::default())) == Ok(0)
+    }
+
     /// The number that the next file descriptor of this process would get.
     pub(crate) fn next_descriptor(&self) -> io::Result<Option<u64>> {
-        let listener = match self {
+        Ok(rustix::io::fcntl_dupfd_cloexec(self.descriptor(), 0)?.as_raw_fd().try_into().ok())
+    }
+
+    fn descriptor(&self) -> BorrowedFd<'_> {
+        match self {
             Self::Tcp(listener) => listener.as_fd(),
             Self::Unix(listener, _) => listener.as_fd(),
-        };
-        Ok(rustix::io::fcntl_dupfd_cloexec(listener, 0)?.as_raw_fd().try_into().ok())
+        }
     }
 
     /// The socket, in the form that mio registers.

@@ -58,6 +58,11 @@ impl Acceptor {
         Ok((Socket::tcp(stream), Some(peer)))
     }
 
+    /// Always `false`, because mio reports the next connection only after an accept has found none.
+    pub(crate) fn is_empty(&self) -> bool {
+        false
+    }
+
     pub(crate) fn next_descriptor(&self) -> io::Result<Option<u64>> {
         Ok(None)
     }
