@@ -2,7 +2,7 @@
 //! this stream in hyper by its type, `TokioIo<RewoundStream>`. With any other wrapper around it, the WebSocket would
 //! still work, but its worker would poll the wrapper instead of the socket.
 
-use std::io;
+use std::io::{self, Write as _};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
@@ -12,6 +12,9 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::http::timer::WriteProgress;
 use crate::stream::AsyncStream;
+
+/// Slices with at most this many bytes together are copied into one, because the kernel takes longer for a vector.
+const MAX_JOINED_BYTES: usize = 512;
 
 /// A stream that first returns the bytes that were already read from it.
 pub(crate) struct RewoundStream {
@@ -91,6 +94,11 @@ impl AsyncWrite for RewoundStream {
             && let Ok(count) = SockRef::from(stream).send_vectored(slices)
         {
             return Poll::Ready(Ok(count));
+        }
+        if slices.iter().map(|slice| slice.len()).sum::<usize>() <= MAX_JOINED_BYTES {
+            let mut joined = [0; MAX_JOINED_BYTES];
+            let count = (&mut joined[..]).write_vectored(slices)?;
+            return self.poll_write(cx, &joined[..count]);
         }
         let written = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
         self.note_write(written)

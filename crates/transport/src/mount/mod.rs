@@ -20,7 +20,6 @@ pub(crate) mod raw;
 pub(crate) mod refusal;
 pub(crate) mod request;
 
-use std::collections::HashMap;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
@@ -212,7 +211,8 @@ pub(crate) enum AnyMount {
 /// Which mount answers which path.
 #[derive(Default)]
 pub(crate) struct MountTable {
-    exact: HashMap<String, AnyMount>,
+    /// Only the application adds keys, so a fast hash is safe.
+    exact: fnv::FnvHashMap<String, AnyMount>,
     /// Paths with variables, without the leading `/`.
     patterns: Vec<(String, AnyMount)>,
 }

@@ -128,9 +128,10 @@ pub fn parse_head_lazily(
     needs_fields: impl FnOnce(&str) -> bool,
 ) -> Result<Option<(Request<()>, usize)>, HeadError> {
     check_blank(bytes)?;
-    let mut lines = alloc::vec![httparse::EMPTY_HEADER; limits.max_headers];
-    let mut parsed = httparse::Request::new(&mut lines);
-    let used = match parsed.parse(&bytes[..bytes.len().min(limits.max_bytes)])? {
+    let mut lines = Vec::with_capacity(limits.max_headers);
+    let lines = &mut lines.spare_capacity_mut()[..limits.max_headers];
+    let mut parsed = httparse::Request::new(&mut []);
+    let used = match parsed.parse_with_uninit_headers(&bytes[..bytes.len().min(limits.max_bytes)], lines)? {
         httparse::Status::Complete(used) => used,
         httparse::Status::Partial => {
             check_target(target_so_far(bytes).len(), limits)?;
@@ -196,9 +197,8 @@ fn header_map(lines: &[httparse::Header<'_>]) -> Result<HeaderMap, HeadError> {
     let mut headers = HeaderMap::with_capacity(lines.len());
     for line in lines {
         let name = HeaderName::from_bytes(line.name.as_bytes()).map_err(|_| HeadError::Malformed)?;
-        let is_folded = line.value.contains(&b'\n');
-        let value =
-            if is_folded { HeaderValue::from_bytes(&unfold(line.value)) } else { HeaderValue::from_bytes(line.value) };
+        // A value that is folded over several lines is invalid as it is.
+        let value = HeaderValue::from_bytes(line.value).or_else(|_| HeaderValue::from_bytes(&unfold(line.value)));
         let value = value.map_err(|_| HeadError::Malformed)?;
         headers.try_append(name, value).map_err(|_| HeadError::TooLarge)?;
     }
@@ -239,10 +239,13 @@ pub(super) fn write_headers(headers: &HeaderMap, output: &mut Vec<u8>) {
 
 fn write_name(name: &str, output: &mut Vec<u8>) {
     let start = output.len();
+    output.extend_from_slice(name.as_bytes());
     let mut before = b'-';
-    for byte in name.bytes() {
-        output.push(if before == b'-' { byte.to_ascii_uppercase() } else { byte });
-        before = byte;
+    for byte in &mut output[start..] {
+        if before == b'-' {
+            byte.make_ascii_uppercase();
+        }
+        before = *byte;
     }
     if name.starts_with("sec-websocket") {
         output[start + "sec-web".len()] = b'S';
