@@ -4,6 +4,8 @@
 //! Anybody can send any query, because it is read before the client is identified. So its depth and its number of pairs
 //! are limited.
 
+use std::borrow::Cow;
+
 use http::Uri;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use wingbeat_phoenix::hooks::from_utf8;
@@ -77,12 +79,12 @@ impl Params {
             }
             let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
             let key = decode(key)?;
-            let value = decode(value)?;
-            if key.is_empty() {
-                continue;
+            let value = decode(value)?.into_owned();
+            if key.ends_with(']') {
+                params.insert(&path(&key)?, value);
+            } else if !key.is_empty() {
+                params.set(&key, value);
             }
-            let path = path(&key)?;
-            params.insert(&path, value);
         }
         Ok(params)
     }
@@ -99,7 +101,7 @@ impl Params {
         params.0.retain(|(name, _)| name != CATCH_UP);
         for (name, value) in path_params {
             // In a path, a plus is not a space.
-            params.set(name, decode(&value.replace('+', "%2B"))?);
+            params.set(name, decode(&value.replace('+', "%2B"))?.into_owned());
         }
         Ok(params)
     }
@@ -110,7 +112,9 @@ impl Params {
         name: &'a str,
     ) -> impl Iterator<Item = Result<String, ParamsError>> + 'a {
         let pairs = query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-        pairs.filter(move |(key, _)| decode(key).is_ok_and(|key| key == name)).map(|(_, value)| decode(value))
+        pairs
+            .filter(move |(key, _)| decode(key).is_ok_and(|key| key == name))
+            .map(|(_, value)| decode(value).map(Cow::into_owned))
     }
 
     /// Returns the text of the parameter `name`, or `None` if it does not exist or is nested.
@@ -205,9 +209,9 @@ fn path(key: &str) -> Result<Vec<&str>, ParamsError> {
 }
 
 /// Decodes form-encoded text: `+` is a space, and `%` with two hexadecimal digits is a byte.
-fn decode(text: &str) -> Result<String, ParamsError> {
+fn decode(text: &str) -> Result<Cow<'_, str>, ParamsError> {
     if !text.contains('%') && !text.contains('+') {
-        return Ok(text.to_owned());
+        return Ok(text.into());
     }
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
@@ -225,7 +229,7 @@ fn decode(text: &str) -> Result<String, ParamsError> {
             other => *other,
         });
     }
-    from_utf8(bytes).map_err(|_| ParamsError::Utf8)
+    from_utf8(bytes).map(Cow::Owned).map_err(|_| ParamsError::Utf8)
 }
 
 fn hex(digit: u8) -> Result<u8, ParamsError> {

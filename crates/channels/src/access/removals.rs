@@ -245,7 +245,7 @@ impl Removals {
 
     fn has_logout(&self, recent: &RecentRemovals, id: &str, session: SessionId, since: u64) -> bool {
         let keys = [RemovalKey::Logout { id }, RemovalKey::SessionLogout { id, session }];
-        keys.iter().any(|key| recent.has_after(self.hasher.hash_one(key), since))
+        !recent.times.is_empty() && keys.iter().any(|key| recent.has_after(self.hasher.hash_one(key), since))
     }
 
     /// Calls `change` with the table and a new, unique time, and wakes the tasks that wait. Returns that time.

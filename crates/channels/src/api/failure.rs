@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http::header::{ACCEPT_ENCODING, ALLOW, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
-use http::{HeaderName, HeaderValue, Method, Response, StatusCode};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
 use serde_json::json;
 use wingbeat_transport::hooks::{BodyError, ResponseBody};
 
@@ -92,7 +92,7 @@ impl ApiFailure {
 
     pub(super) fn into_response(self) -> Response<ResponseBody> {
         let body = json!({ "error": self.code, "field": self.field, "message": self.message });
-        let mut response = respond(self.status, body.to_string());
+        let mut response = respond(self.status, body.to_string(), HeaderMap::new());
         if let Some((name, value)) = self.header {
             response.headers_mut().insert(name, value);
         }
@@ -100,10 +100,17 @@ impl ApiFailure {
     }
 }
 
-pub(super) fn respond(status: StatusCode, json: impl Into<bytes::Bytes>) -> Response<ResponseBody> {
+/// A response with a JSON body. `spare` is a map whose memory it may use.
+pub(super) fn respond(
+    status: StatusCode,
+    json: impl Into<bytes::Bytes>,
+    mut spare: HeaderMap,
+) -> Response<ResponseBody> {
     let mut response = Response::new(ResponseBody::new(json));
     *response.status_mut() = status;
-    response.headers_mut().insert(CONTENT_TYPE, const { HeaderValue::from_static("application/json") });
+    spare.clear();
+    spare.insert(CONTENT_TYPE, const { HeaderValue::from_static("application/json") });
+    *response.headers_mut() = spare;
     response
 }
 

@@ -45,10 +45,10 @@ impl ApiKeys {
     pub(super) fn check(&self, headers: &HeaderMap) -> Result<(), &'static str> {
         let field = headers.get(AUTHORIZATION).ok_or("expected `Bearer KEY`, found no such header field")?;
         let token = match field.as_bytes().split_at_checked("bearer ".len()) {
-            Some((scheme, token)) if scheme.eq_ignore_ascii_case(b"bearer ") => padded(token.trim_ascii()),
+            Some((scheme, token)) if scheme.eq_ignore_ascii_case(b"bearer ") => token.trim_ascii(),
             _ => return Err("expected `Bearer KEY`, found another form"),
         };
-        let is_known = self.0.iter().fold(Choice::from(0), |found, key| found | are_equal(key, &token));
+        let is_known = self.0.iter().fold(Choice::from(0), |found, key| found | are_equal(key, token));
         if bool::from(is_known) {
             Ok(())
         } else if token.contains(&b',') {
@@ -67,12 +67,17 @@ fn padded(key: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Compares two padded keys in constant time, 16 bytes at once.
+/// Compares a padded key with a token, in a time that depends only on the length of the token.
 fn are_equal(key: &[u8], token: &[u8]) -> Choice {
-    let pairs = key.as_chunks().0.iter().zip(token.as_chunks().0);
-    pairs.fold(key.len().ct_eq(&token.len()), |are_equal, (one, other)| {
-        are_equal & u128::from_ne_bytes(*one).ct_eq(&u128::from_ne_bytes(*other))
-    })
+    let mut difference = u128::from(key.len() != token.len().next_multiple_of(PADDED_BYTES));
+    for (of_key, of_token) in key.as_chunks::<PADDED_BYTES>().0.iter().zip(token.chunks(PADDED_BYTES)) {
+        let mut padded = [0; PADDED_BYTES];
+        padded[..of_token.len()].copy_from_slice(of_token);
+        for (one, other) in of_key.as_chunks().0.iter().zip(padded.as_chunks().0) {
+            difference |= u128::from_ne_bytes(*one) ^ u128::from_ne_bytes(*other);
+        }
+    }
+    difference.ct_eq(&0)
 }
 
 #[cfg(test)]

@@ -164,12 +164,13 @@ pub(crate) fn mounts(
 }
 
 impl HttpMount for ApiMount {
-    fn handle_request(&self, request: Request, body: RequestBody) -> HttpAnswer {
+    fn handle_request(&self, mut request: Request, body: RequestBody) -> HttpAnswer {
         let api = self.api.clone();
         let route = self.route;
         Box::pin(async move {
             let response = match api.answer(route, &request, body).await {
-                Ok(json) => respond(StatusCode::OK, json),
+                // hyper reads the next request into the map of the response, so one map serves the whole connection.
+                Ok(json) => respond(StatusCode::OK, json, std::mem::take(&mut request.head.headers)),
                 Err(failure) => {
                     api.log(&failure, &request);
                     failure.into_response()
@@ -348,7 +349,7 @@ impl ApiCall {
             ApiRoute::Topic => return ApiQuery::parse(query)?.topic(request::check_topic).map(Self::Describe),
             ApiRoute::User => return ApiQuery::parse(query)?.name("id", request::check_name).map(Self::DescribeUser),
         };
-        let convert = |ApiMessage { topic, event, payload }| BatchMessage { topic: topic.into(), event, payload };
+        let convert = |ApiMessage { topic, event, payload }| BatchMessage { topic, event, payload };
         let messages: Vec<_> = messages.into_iter().map(convert).collect();
         let keyed = KeyedCall::read(&request.head.headers, &messages)?;
         Ok(Self::Send(messages, keyed))

@@ -11,8 +11,8 @@ use std::fmt;
 use serde::Deserialize;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
-use wingbeat_phoenix::events;
 use wingbeat_phoenix::hooks::{check_readable, from_json, from_utf8, scan_array, scan_object, scan_value, shorten};
+use wingbeat_phoenix::{Topic, events};
 
 /// The most messages, topics, ids or revocations of a call. A whole batch fits into a client's output queue, which
 /// holds 1,024 messages by default.
@@ -34,7 +34,7 @@ const MESSAGE_FIELDS: [&str; 3] = ["topic", "event", "payload"];
 /// One broadcast that a caller of the API asks the server to send, as read from the request's body.
 #[derive(Debug)]
 pub(crate) struct ApiMessage {
-    pub(crate) topic: String,
+    pub(crate) topic: Topic,
     pub(crate) event: String,
     /// A JSON object.
     pub(crate) payload: Box<RawValue>,
@@ -106,7 +106,10 @@ fn message_to_each_topic(fields: [RequestField<'_>; 4], max_bytes: usize) -> Res
         let why = format!("expected at most {max_bytes} bytes in the messages to all topics together, found {bytes}");
         return Err(topics.too_large(why));
     }
-    Ok(names.into_iter().map(|topic| ApiMessage { topic, event: event.clone(), payload: payload.clone() }).collect())
+    Ok(names
+        .into_iter()
+        .map(|topic| ApiMessage { topic: topic.into(), event: event.clone(), payload: payload.clone() })
+        .collect())
 }
 
 /// Reads whichever of the two fields has a value; a `null` in the other counts as a missing field. Without a `topic`, a
@@ -225,6 +228,9 @@ pub(crate) fn check_topic(topic: &str) -> Result<(), String> {
 
 /// Whether a topic looks like a pattern. Real topics can have a star within a name, or a UUID in braces.
 pub(crate) fn is_pattern(topic: &str) -> bool {
+    if !topic.bytes().any(|byte| matches!(byte, b'*' | b'{')) {
+        return false;
+    }
     let mut in_braces = topic.split('{').skip(1).filter_map(|rest| rest.split_once('}'));
     let is_placeholder = |name: &str| name.bytes().any(|byte| !byte.is_ascii_hexdigit() && byte != b'-');
     topic.ends_with('*') || topic.contains("*:") || in_braces.any(|(name, _)| is_placeholder(name))
@@ -255,7 +261,8 @@ fn text(body: &[u8]) -> Result<Cow<'_, str>, InvalidField> {
 }
 
 fn message([topic, event, payload]: [RequestField<'_>; 3]) -> Result<ApiMessage, InvalidField> {
-    Ok(ApiMessage { topic: topic.name(check_topic)?, event: event.name(check_event)?, payload: payload.object()? })
+    let topic = topic.borrowed_name(check_topic)?;
+    Ok(ApiMessage { topic: topic.as_ref().into(), event: event.name(check_event)?, payload: payload.object()? })
 }
 
 /// One field of a JSON object in the request. `parent` is the path of that object, such as `messages[2]`, and is empty
@@ -324,9 +331,13 @@ impl<'a> RequestField<'a> {
 
     /// Reads a string, such as a topic or an event, and checks it with `check`.
     fn name(&self, check: fn(&str) -> Result<(), String>) -> Result<String, InvalidField> {
+        self.borrowed_name(check).map(Cow::into_owned)
+    }
+
+    fn borrowed_name(&self, check: fn(&str) -> Result<(), String>) -> Result<Cow<'a, str>, InvalidField> {
         let name = match self.json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
-            Some(plain) if plain.bytes().all(|byte| byte != b'\\') => plain.to_owned(),
-            _ => from_json(self.json).map_err(|_| self.expected("a string"))?,
+            Some(plain) if plain.bytes().all(|byte| byte != b'\\') => Cow::Borrowed(plain),
+            _ => Cow::Owned(from_json(self.json).map_err(|_| self.expected("a string"))?),
         };
         check(&name).map_err(|why| self.invalid(why))?;
         Ok(name)

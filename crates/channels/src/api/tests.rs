@@ -273,7 +273,7 @@ proptest! {
         let mut bytes = serde_json::to_vec_pretty(&written).unwrap();
         let again = |bytes: &[u8]| {
             let messages = batch(bytes).ok()?.into_iter();
-            let messages = messages.map(|it| json!({ "topic": it.topic, "event": it.event, "payload": it.payload }));
+            let messages = messages.map(|it| json!({ "topic": it.topic.as_str(), "event": it.event, "payload": it.payload }));
             Some(json!({ "messages": messages.collect::<Vec<_>>() }))
         };
         prop_assert_eq!(again(&bytes), Some(written));

@@ -43,7 +43,11 @@ fn compare_scan_with_serde(body: &str) {
 fn check(ApiMessage { topic, event, payload }: &ApiMessage) {
     assert!(!topic.is_empty() && !event.is_empty() && !event.starts_with("phx_") && event != "disconnect");
     assert!(payload.get().starts_with('{'));
-    let body = format!(r#"{{"messages":[{{"payload":{payload},"event":{},"topic":{}}}]}}"#, json!(event), json!(topic));
+    let body = format!(
+        r#"{{"messages":[{{"payload":{payload},"event":{},"topic":{}}}]}}"#,
+        json!(event),
+        json!(topic.as_str())
+    );
     let again = batch(body.as_bytes()).expect("we read what we write").remove(0);
     assert_eq!((&again.topic, &again.event, again.payload.get()), (topic, event, payload.get()));
 }

@@ -8,9 +8,9 @@ pub(super) struct CatchesUp;
 
 /// Replaces the parameter [`CATCH_UP`] by the extension [`CatchesUp`].
 pub(super) fn take_catch_up(head: &mut http::request::Parts) {
-    let pairs = || head.uri.query().unwrap_or_default().split('&');
+    let Some(query) = head.uri.query().filter(|query| query.contains(CATCH_UP)) else { return };
     let is_catch_up = |pair: &str| pair.split('=').next() == Some(CATCH_UP);
-    let Some(pair) = pairs().rfind(|pair| is_catch_up(pair)) else { return };
+    let Some(pair) = query.split('&').rfind(|pair| is_catch_up(pair)) else { return };
     if pair.ends_with("=1") {
         head.extensions.insert(CatchesUp);
     }

@@ -5,7 +5,7 @@ use base64::Engine;
 use base64::engine::DecodePaddingMode;
 use base64::engine::general_purpose::{GeneralPurpose, GeneralPurposeConfig};
 use http::header::SEC_WEBSOCKET_PROTOCOL;
-use http::{HeaderMap, HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use wingbeat_base::warn_throttled;
 
 use crate::header_parts::header_parts;
@@ -117,7 +117,7 @@ pub(crate) fn forget_tokens(headers: &mut HeaderMap) {
 
 /// The header field in which phoenix.js sends its token when it polls. With WebSockets, browsers cannot send header
 /// fields.
-const TOKEN_HEADER: &str = "x-phoenix-authtoken";
+const TOKEN_HEADER: HeaderName = HeaderName::from_static("x-phoenix-authtoken");
 
 /// Removes the token from a request that opens a long-poll session. Returns it if the mount accepts tokens.
 pub(crate) fn take_header_token(headers: &mut HeaderMap, options: &MountOptions) -> Option<String> {

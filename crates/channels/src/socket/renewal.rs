@@ -10,8 +10,10 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::Uri;
+use http::header::HOST;
+use http::request::Parts;
 use http::uri::Scheme;
+use http::{HeaderValue, Uri};
 use parking_lot::Mutex;
 use tracing::Instrument as _;
 use wingbeat_phoenix::PayloadRef;
@@ -34,12 +36,15 @@ pub(crate) struct KeptRequest {
     peer_addr: Option<SocketAddr>,
 }
 
-/// The URI that a client has connected to, and the variables of its path.
-#[derive(Default, PartialEq)]
+/// The URI that a client has connected to, without its query, and the variables of its path. The fields are copies,
+/// because a `Uri` would keep the buffer of the whole request alive.
+#[derive(Default)]
 struct ConnectTarget {
-    /// The URI without its query. It is a copy of the text, because a `Uri` would keep the buffer of the whole request
-    /// alive.
     uri: Box<str>,
+    /// The parts of the request from which `uri` was made.
+    scheme: Option<Scheme>,
+    host: Box<[u8]>,
+    path: Box<str>,
     path_params: PathParams,
 }
 
@@ -57,21 +62,45 @@ pub(crate) struct Renewal<S: Socket> {
 
 impl KeptRequest {
     pub(crate) fn of<A>(info: &ConnectInfo<A>) -> Self {
-        Self::new(&info.uri(), info.peer_addr, &info.path_params)
+        let target = LAST_TARGET.with_borrow_mut(|last| {
+            if !last.is_of(info) {
+                *last = Arc::new(ConnectTarget::of(info));
+            }
+            last.clone()
+        });
+        Self { target, peer_addr: info.peer_addr }
     }
+}
 
-    fn new(uri: &Uri, peer_addr: Option<SocketAddr>, path_params: &PathParams) -> Self {
-        let uri = match (uri.scheme_str(), uri.authority()) {
+impl ConnectTarget {
+    fn of<A>(info: &ConnectInfo<A>) -> Self {
+        let uri = info.uri();
+        let text = match (uri.scheme_str(), uri.authority()) {
             (Some(scheme), Some(authority)) => [scheme, "://", authority.as_str(), uri.path()].concat().into(),
             _ => uri.path().into(),
         };
-        let target = ConnectTarget { uri, path_params: path_params.clone() };
-        LAST_TARGET.with_borrow_mut(|last| {
-            if **last != target {
-                *last = Arc::new(target);
-            }
-            Self { target: last.clone(), peer_addr }
-        })
+        Self {
+            uri: text,
+            scheme: Some(info.scheme.clone()),
+            host: host(&info.head).into(),
+            path: info.head.uri.path().into(),
+            path_params: info.path_params.clone(),
+        }
+    }
+
+    fn is_of<A>(&self, info: &ConnectInfo<A>) -> bool {
+        self.scheme.as_ref() == Some(&info.scheme)
+            && *self.host == *host(&info.head)
+            && *self.path == *info.head.uri.path()
+            && self.path_params == info.path_params
+    }
+}
+
+/// The host that a request names, unchecked.
+fn host(head: &Parts) -> &[u8] {
+    match head.uri.authority() {
+        Some(authority) => authority.as_str().as_bytes(),
+        None => head.headers.get(HOST).map_or(&[], HeaderValue::as_bytes),
     }
 }
 
