@@ -10,6 +10,11 @@ use crate::workspace::{Failure, PINNED_RUST, Workspace};
 /// The table: one line per function, with name and instructions.
 const TABLE: &str = "bench/guard/instructions.tsv";
 
+const PACKAGE: &str = "wingbeat-bench-guard";
+
+/// With this configuration, the counted code is optimized as in the binary that `cargo install` builds.
+const INSTALL_CONFIG: &str = "crates/cli/.cargo/config.toml";
+
 /// The allowed difference from the table in percent, in both directions: unrelated edits change the counts slightly.
 const TOLERANCE: u64 = 5;
 
@@ -29,7 +34,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let table = parse(&fs::read_to_string(workspace.root.join(TABLE))?)?;
     let wrong = differences(&counts, &table);
     if workspace.is_verbose {
-        counts.iter().for_each(|count| println!("{:<24}{:>8}", count.name, count.instructions));
+        counts.iter().for_each(|count| println!("{:<32}{:>8}", count.name, count.instructions));
     }
     if wrong.is_empty() {
         return Ok(Tally::passed(counts.len() as u64));
@@ -48,7 +53,9 @@ pub(crate) fn update(workspace: &Workspace) -> Result<(), Failure> {
 }
 
 fn count(workspace: &Workspace) -> Result<Vec<Count>, Failure> {
-    let program = workspace.build_published("wingbeat-bench-guard", "wingbeat-bench-guard")?;
+    let build = ["build", "--quiet", "--release", "--config", INSTALL_CONFIG, "--package", PACKAGE];
+    workspace.run(&mut workspace.cargo(build))?;
+    let program = workspace.target.join("release").join(PACKAGE);
     // The counted program has timeouts, so it runs at normal priority. At a low priority, other steps could delay it
     // too long.
     let quiet = workspace.quiet().with_low_priority(false);

@@ -122,18 +122,18 @@ pub(super) fn build_peers() -> io::Result<Vec<Program>> {
     Ok(PEERS.map(|(name, _)| all.with(name, &["--peer", name])).into())
 }
 
-/// Builds a program of `bench/peers`, always in release mode for a fair comparison.
+/// Builds a program of `bench/peers`, always optimized for a fair comparison.
 pub(super) fn build_peer(bin: &str) -> io::Result<Program> {
     let target = peers_folder()?;
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("peers/Cargo.toml");
     let mut command = cargo();
-    command.args(["build", "--quiet", "--release", "--locked", "--bin", bin, "--manifest-path"]).arg(manifest);
+    command.args(["build", "--quiet", "--profile=published", "--locked", "--bin", bin, "--manifest-path"]).arg(manifest);
     command.arg("--target-dir").arg(&target).stdout(Stdio::null());
     announce(bin);
     if !command.status()?.success() {
         return Err(Error::other("the peers do not build; --no-peers leaves them out"));
     }
-    Ok(Program::new(Kind::Peer, bin, target.join("release").join(bin)))
+    Ok(Program::new(Kind::Peer, bin, target.join("published").join(bin)))
 }
 
 /// Installs the program of a package on crates.io, unless this version is already there. Returns its path.

@@ -32,7 +32,7 @@ impl Build<'_> {
             }
             Err(reason) => {
                 eprintln!("Building without a profile: {reason}");
-                let program = self.compile(None, &[])?;
+                let program = self.compile(None, &["-Clto=fat"])?;
                 eprintln!("The program is built without a profile, so it needs more CPU time: {reason}");
                 Ok(program)
             }

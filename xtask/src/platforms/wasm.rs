@@ -18,7 +18,7 @@ pub(crate) fn build(workspace: &Workspace) -> Result<Tally, Failure> {
         cargo
     };
     workspace.run(&mut cargo(&["fmt", "--all", "--check"]))?;
-    workspace.run_linted(&mut cargo(&["build", "--locked", "--target", TARGET, "--release"]))?;
+    workspace.run_linted(&mut cargo(&["build", "--locked", "--target", TARGET, "--profile=small"]))?;
     workspace.run_linted(&mut cargo(&["run", "--locked", "-p", "bindgen"]))?;
     Ok(Tally::PASSED)
 }
