@@ -230,13 +230,16 @@ async fn a_renewal_keeps_the_path_but_no_old_credentials() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_socket_renews_with_its_own_path() {
+async fn each_socket_renews_with_its_own_host_and_path() {
     let (endpoint, mut sockets) = (start(MountOptions::new()), Vec::new());
-    for (team, path) in [("red", "/red/websocket"), ("blue", "/blue/websocket"), ("blue", "/blue/websocket")] {
-        sockets.push((team, endpoint.connecting::<User>().at(path).params(ada(HOUR)).await.expect("let in")));
+    for (host, team) in [("one", "red"), ("one", "blue"), ("one", "blue"), ("two", "blue"), ("one", "red")] {
+        let uri = format!("http://{host}/{team}/websocket");
+        sockets.push((team, endpoint.connecting::<User>().at(&uri).params(ada(HOUR)).await.expect("let in"), uri));
     }
-    for (team, socket) in sockets {
-        assert_eq!(refusal(&socket, json!({ "do": "tell" })).await["params"]["team"], team);
+    for (team, socket, uri) in sockets {
+        let told = refusal(&socket, json!({ "do": "tell" })).await;
+        assert_eq!(told["params"]["team"], team);
+        assert_eq!(told["uri"], uri);
     }
 }
 
