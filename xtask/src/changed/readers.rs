@@ -46,7 +46,7 @@ fn named_files(test: &str, source: &str) -> BTreeSet<String> {
         if let Some(name) = text.rsplit('/').next()
             && name.ends_with(".md")
         {
-            files.insert(format!("docs/guide/{name}"));
+            files.extend([format!("docs/{name}"), format!("docs/guide/{name}")]);
         }
     }
     files
@@ -60,7 +60,8 @@ mod tests {
     fn a_source_names_relative_paths_and_pages() {
         for (source, expected) in [
             (r#"import { a } from "../kit/a.js"; import "./b.js";"#, "suites/kit/a.js suites/one/b.js"),
-            (r#"readPage("rooms.md"); read("docs/guide/sse.md");"#, "docs/guide/rooms.md docs/guide/sse.md"),
+            (r#"readPage("rooms.md");"#, "docs/guide/rooms.md docs/rooms.md"),
+            (r#"read("docs/protocol.md");"#, "docs/guide/protocol.md docs/protocol.md"),
             (r#"import "ws"; // See ../README.md."#, ""),
         ] {
             assert_eq!(Vec::from_iter(named_files("suites/one/one.test.js", source)).join(" "), expected);
