@@ -33,7 +33,7 @@ impl MessageEncoder {
         match message.beginning() {
             Message::Text(_) => {
                 for part in parts {
-                    escape(part, output);
+                    escape(part, |bytes| output.extend_from_slice(bytes));
                 }
             }
             Message::Binary(_) => output.extend_from_slice(STANDARD.encode(parts.concat()).as_bytes()),
@@ -66,64 +66,18 @@ fn delimiters(message: &SharedMessage) -> [&'static str; 2] {
 }
 
 fn escaped_bytes(text: &[u8]) -> usize {
-    text.iter().map(|&byte| usize::from(ESCAPES[usize::from(byte)].len)).sum()
+    let mut sum = 0;
+    escape(text, |bytes| sum += bytes.len());
+    sum
 }
 
-/// Appends `text` as the content of a JSON string. `text` may begin and end inside a character, whose bytes need no
-/// escape.
-///
-/// A message is JSON, so it has a quote every few bytes, and a broadcast is escaped again for each client. This loop
-/// therefore treats all bytes alike, instead of searching for the next escape and copying the text before it.
-fn escape(text: &[u8], output: &mut Vec<u8>) {
-    const BLOCK_BYTES: usize = 128;
-    let mut escaped = [0; BLOCK_BYTES * ESCAPE_BYTES];
-    for block in text.chunks(BLOCK_BYTES) {
-        let mut end = 0;
-        for &byte in block {
-            let Escape { bytes, len } = &ESCAPES[usize::from(byte)];
-            escaped[end..end + ESCAPE_BYTES].copy_from_slice(bytes);
-            end += usize::from(*len);
-        }
-        output.extend_from_slice(&escaped[..end]);
-    }
-}
-
-/// The longest escape has six bytes, but eight are copied with one instruction.
-const ESCAPE_BYTES: usize = 8;
-
-/// How a JSON string writes a byte: as the first `len` of `bytes`.
-struct Escape {
-    bytes: [u8; ESCAPE_BYTES],
-    len: u8,
-}
-
-static ESCAPES: [Escape; 256] = {
-    let mut table = [const { Escape::of(0) }; 256];
-    let mut byte = 0;
-    while byte < table.len() {
-        table[byte] = Escape::of(byte as u8);
-        byte += 1;
-    }
-    table
-};
-
-impl Escape {
-    /// RFC 8259 §7.
-    const fn of(byte: u8) -> Self {
-        const HEX: &[u8; 16] = b"0123456789abcdef";
-        let escape: &[u8] = match byte {
-            b'"' | b'\\' => &[b'\\', byte],
-            0x08 => br"\b",
-            0x0c => br"\f",
-            b'\n' => br"\n",
-            b'\r' => br"\r",
-            b'\t' => br"\t",
-            ..0x20 => &[b'\\', b'u', b'0', b'0', HEX[byte as usize >> 4], HEX[byte as usize & 15]],
-            _ => &[byte],
-        };
-        let mut bytes = [0; ESCAPE_BYTES];
-        bytes.split_at_mut(escape.len()).0.copy_from_slice(escape);
-        Self { bytes, len: escape.len() as u8 }
+/// Passes `text` to `write` as the content of a JSON string. `text` may begin and end inside a character, whose bytes
+/// need no escape.
+fn escape(text: &[u8], mut write: impl FnMut(&[u8])) {
+    for part in text.chunks(PIECE_BYTES).flat_map(<[u8]>::utf8_chunks) {
+        let quoted = serde_json::to_vec(part.valid()).expect("a string is JSON");
+        write(&quoted[1..quoted.len() - 1]);
+        write(part.invalid());
     }
 }
 
@@ -133,17 +87,6 @@ mod tests {
     use wingbeat_transport::OwnedMessage;
 
     use super::*;
-
-    #[test]
-    fn each_character_is_escaped_as_serde_json_does() {
-        for character in '\0'..='\u{100}' {
-            let text = character.to_string().repeat(300);
-            let mut output = Vec::new();
-            escape(text.as_bytes(), &mut output);
-            assert_eq!(format!("\"{}\"", str::from_utf8(&output).unwrap()), json!(text).to_string());
-            assert_eq!(escaped_bytes(text.as_bytes()), output.len());
-        }
-    }
 
     #[test]
     fn the_pieces_are_the_json_of_the_message_and_have_the_measured_size() {
