@@ -127,7 +127,9 @@ pub(super) fn build_peer(bin: &str) -> io::Result<Program> {
     let target = peers_folder()?;
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("peers/Cargo.toml");
     let mut command = cargo();
-    command.args(["build", "--quiet", "--profile=published", "--locked", "--bin", bin, "--manifest-path"]).arg(manifest);
+    command
+        .args(["build", "--quiet", "--profile=published", "--locked", "--bin", bin, "--manifest-path"])
+        .arg(manifest);
     command.arg("--target-dir").arg(&target).stdout(Stdio::null());
     announce(bin);
     if !command.status()?.success() {
