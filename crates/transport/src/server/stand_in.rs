@@ -8,6 +8,7 @@
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io;
+use std::mem::ManuallyDrop;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -25,8 +26,9 @@ const MAX_TASKS: usize = 61;
 type LoopFuture = MaybeDone<Pin<Box<dyn Future<Output = io::Result<()>>>>>;
 
 thread_local! {
-    /// The stand-in cannot own the loop, because a task must be `Send`.
-    static LOOP: RefCell<LoopFuture> = const { RefCell::new(MaybeDone::Gone) };
+    /// The stand-in cannot own the loop, because a task must be `Send`. This value has no destructor, because
+    /// `process::exit` would run that before the last writes, and even in the middle of a turn.
+    static LOOP: RefCell<ManuallyDrop<LoopFuture>> = const { RefCell::new(ManuallyDrop::new(MaybeDone::Gone)) };
 }
 
 /// Wakes either the main future or the stand-in.
@@ -41,7 +43,7 @@ struct LoopWaker {
 
 /// Runs `event_loop` to its end. This must be the main future of a runtime with one thread.
 pub(super) async fn run(event_loop: impl Future<Output = io::Result<()>> + 'static) -> io::Result<()> {
-    LOOP.set(maybe_done(Box::pin(event_loop)));
+    LOOP.set(ManuallyDrop::new(maybe_done(Box::pin(event_loop))));
     let wakers = Arc::new(LoopWaker {
         main: poll_fn(|cx| Poll::Ready(cx.waker().clone())).await,
         stand_in: OnceLock::new(),
@@ -53,7 +55,7 @@ pub(super) async fn run(event_loop: impl Future<Output = io::Result<()>> + 'stat
     let stand_in = tokio::spawn(stand_in(wakers));
     poll_fn(|_| poll_loop(&waker)).await;
     stand_in.abort();
-    LOOP.with_borrow_mut(|ended| Pin::new(ended).take_output()).expect("the loop has ended")
+    LOOP.with_borrow_mut(|ended| Pin::new(&mut **ended).take_output()).expect("the loop has ended")
 }
 
 async fn stand_in(wakers: Arc<LoopWaker>) {
@@ -73,7 +75,7 @@ async fn stand_in(wakers: Arc<LoopWaker>) {
 }
 
 fn poll_loop(waker: &Waker) -> Poll<()> {
-    LOOP.with_borrow_mut(|event_loop| Pin::new(event_loop).poll(&mut Context::from_waker(waker)))
+    LOOP.with_borrow_mut(|event_loop| Pin::new(&mut **event_loop).poll(&mut Context::from_waker(waker)))
 }
 
 impl LoopWaker {
