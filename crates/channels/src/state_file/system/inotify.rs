@@ -43,7 +43,7 @@ impl FileWatch {
     }
 
     fn add_watches(&self, path: &Path) -> io::Result<bool> {
-        // A watch is on an inode, so each directory and link on the way needs one too.
+        // A watch is on an inode, so each directory on the way needs one too.
         let mut existing = path;
         let mut missing = None;
         for part in Vec::from_iter(path.ancestors()).into_iter().rev() {
@@ -55,7 +55,10 @@ impl FileWatch {
                 }
                 Err(error) => return Err(error),
             }
-            inotify::add_watch(&self.changes, part, GONE)?;
+            // A link's target has a path of its own, whose changes nothing here would report.
+            if part.is_symlink() {
+                return Ok(false);
+            }
         }
         let events = if missing.is_some() { CREATED } else { CHANGED };
         inotify::add_watch(&self.changes, existing, events | GONE)?;
@@ -103,7 +106,7 @@ mod tests {
     fn each_change_to_the_file_or_its_path_is_reported() {
         let folder = folder();
         let at = |name: &str| folder.path().join(name);
-        let path = at("link/state/file");
+        let path = at("first/state/file");
         let watch = FileWatch::new().unwrap();
         let expect = |name: &str, is_reported: bool, change: &dyn Fn() -> io::Result<()>| {
             assert!(watch.follow(&path), "{name}");
@@ -113,11 +116,7 @@ mod tests {
             change().unwrap();
             assert_eq!(watch.take_events(), is_reported, "{name}");
         };
-        fs::create_dir(at("first")).unwrap();
-        fs::create_dir_all(at("second/state")).unwrap();
-        symlink("second", at("other link")).unwrap();
-
-        expect("create a link", true, &|| symlink("first", at("link")));
+        expect("create the parent", true, &|| fs::create_dir(at("first")));
         expect("create the directory", true, &|| fs::create_dir(at("first/state")));
         expect("create the file", true, &|| fs::write(&path, ""));
         expect("write", true, &|| fs::write(&path, "a"));
@@ -126,9 +125,21 @@ mod tests {
         expect("replace", true, &|| fs::rename(at("first/state/backup"), &path));
         expect("delete", true, &|| fs::remove_file(&path));
         expect("move the directory", true, &|| fs::rename(at("first/state"), at("first/moved")));
-        expect("replace the link", true, &|| fs::rename(at("other link"), at("link")));
-        expect("move the link's target", true, &|| fs::rename(at("second"), at("third")));
-        assert!(!watch.follow(&path), "nothing would report that the link has a target again");
+        expect("move the parent", true, &|| fs::rename(at("first"), at("second")));
+    }
+
+    #[test]
+    fn a_path_with_a_link_is_not_trusted() {
+        let folder = folder();
+        let at = |name: &str| folder.path().join(name);
+        fs::create_dir(at("directory")).unwrap();
+        fs::write(at("directory/file"), "").unwrap();
+        for (link, target) in [("to directory", "directory"), ("to file", "directory/file"), ("dangling", "none")] {
+            symlink(target, at(link)).unwrap();
+        }
+        for path in ["to directory/file", "to directory/none", "to file", "dangling", "dangling/file"] {
+            assert!(!FileWatch::new().unwrap().follow(&at(path)), "{path}");
+        }
     }
 
     #[test]
