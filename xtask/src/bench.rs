@@ -22,6 +22,10 @@ pub(crate) fn run(workspace: &Workspace, profile: &str, arguments: &[String]) ->
     } else if name == "compression" && !has("--no-peers") {
         install::tools(workspace, COMPRESSION_PEERS)?;
     }
+    // One of Sockudo's dependencies needs this program to build.
+    if options.iter().any(|option| option.to_lowercase().contains("sockudo")) && !has("--sockudo") {
+        install::tools(workspace, &[Tool::System { package: "protobuf-compiler", file: "protoc" }])?;
+    }
     match name.as_str() {
         "answers" => answers(workspace, profile, options),
         "browser-clients" => browser_clients(workspace),

@@ -50,7 +50,7 @@ const CHANNELS: Spec = Spec {
     prefix: "ch",
     waiting: &[],
     declined: &[
-        Declined { rows: &["L16"], reason: "long poll needs sticky sessions; docs/guide/deploy-nodes.md says why" },
+        Declined { rows: &["L16"], reason: "long poll needs sticky sessions; docs/guide/long-polling.md says why" },
         Declined {
             rows: &["A29"],
             reason: "there is no garbage collector: memory is freed as soon as a socket no longer needs it",
