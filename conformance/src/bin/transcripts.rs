@@ -26,7 +26,7 @@ fn main() -> ExitCode {
         eprintln!("the url must be ws://HOST:PORT");
         return ExitCode::FAILURE;
     };
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("transcripts");
+    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("protocols/transcripts");
     let transcripts = match Transcript::read_all(&folder) {
         Ok(transcripts) => transcripts,
         Err(error) => {
