@@ -122,9 +122,10 @@ async function presenceStates(server, members) {
   let serial = 0;
   /** @param {string} event @param {any} payload */
   const onMessage = (event, payload) => {
-    // During the warm-up, a member may still be waiting for its first list, which then has the change.
+    // During the warm-up, a member may still be waiting for its first list, which then has the change. A diff may
+    // also have both the join and the change.
     const users = event === "presence_diff" ? payload.joins : payload;
-    if (users[serial % members]?.metas[0].phx_state?.serial === serial) arrivals.add();
+    if (users[serial % members]?.metas.at(-1).phx_state?.serial === serial) arrivals.add();
   };
   const clients = await connectAll(members, (sub) => webSocket(server, { token: sign({ sub }), topics: ["team:all"], onMessage }));
   const run = async () => {
