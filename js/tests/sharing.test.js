@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { beforeEach, mock, test } from "node:test";
 import { setImmediate as settled } from "node:timers/promises";
-import { Roster } from "../wingbeat/roster.js";
 import { connected, joined, latest } from "./fake.js";
 
 /** @import { Channel, Socket } from "../wingbeat.js" */
@@ -420,10 +419,10 @@ test("rows that unmount in order don't each look for the next row whose params t
   const socket = connected();
   const rows = Array.from({ length: 100 }, () => mount(socket).channel);
   latest().reply();
-  // In V8, this has to skip all rows that have left.
-  const first = t.mock.method(Roster.prototype, "first");
+  // In V8, a new iterator has to skip all rows that have left.
+  const values = t.mock.method(Map.prototype, "values");
   for (const row of rows) row.leave();
-  assert.ok(first.mock.callCount() <= 2, `${first.mock.callCount()} calls`);
+  assert.ok(values.mock.callCount() < rows.length / 10, `${values.mock.callCount()} iterators`);
 });
 
 test("each channel gets a deep copy of a payload, in which __proto__ is a normal key", () => {
