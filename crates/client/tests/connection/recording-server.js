@@ -44,9 +44,15 @@ function record(request) {
  */
 function stopUpload(request, code) {
   if ("stream" in request) {
-    // The reset must follow the response, so wait for two Pings before resetting the stream.
+    // The reset must follow the end of the response, which Node sends in a later turn of its event loop. The answer to
+    // a Ping shows that the client has read all that was sent before it.
     const { stream } = request;
-    stream.session?.ping(() => stream.session?.ping(() => stream.close(code)));
+    const resetAfterResponse = () => {
+      if (stream.destroyed) return;
+      const hasEnded = stream.state.localClose === 1;
+      stream.session?.ping(hasEnded ? () => stream.close(code) : resetAfterResponse);
+    };
+    resetAfterResponse();
   } else {
     request.socket.end(() => request.socket.destroy());
   }
