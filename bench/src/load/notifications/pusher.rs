@@ -71,7 +71,7 @@ fn channel(user: usize) -> String {
     format!("private-inbox-{}", user_id(user))
 }
 
-/// The JSON in the string `data` of a message; null if there is none.
+/// Parses the JSON in the `data` string of a message. Returns null if that string is missing or invalid.
 fn data(message: &Value) -> Value {
     serde_json::from_str(message["data"].as_str().unwrap_or_default()).unwrap_or_default()
 }
