@@ -16,6 +16,9 @@ struct Arguments {
 #[derive(Subcommand)]
 enum What {
     /// Delays, rates and costs with PostgreSQL as the broker.
+    ///
+    /// Measures the delay from a commit to a client, the delay between nodes, the throughput, and the queries of an
+    /// idle node. PostgreSQL runs with `fsync` on, and the nodes connect both directly and through PgBouncer.
     Postgres(PostgresOptions),
     /// Delays between two nodes, with each broker at several distances.
     Distance(DistanceOptions),
