@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
+use tokio::runtime::Builder;
+use tokio::time::sleep;
 use wingbeat_testkit::{PATIENCE, Peer, block_on, upgrade};
 use wingbeat_transport::hooks::Drainer;
 use wingbeat_transport::mount::{Answer, Mount, Request};
@@ -56,15 +58,20 @@ fn ws_c11_a_drain_closes_in_batches_with_its_code() {
 fn a_spread_closes_connections_evenly_for_longer_than_the_timeout() {
     const SECOND: Duration = Duration::from_secs(1);
     for is_triggered in [false, true] {
-        let (mut running, addr, events) = server(config());
-        let clock = running.clock();
-        let mut peers: Vec<_> = (0..4).map(|_| Peer::open(addr, "/")).collect();
+        let (open, events) = probe(echo);
+        let server = Server::new(config()).handler("/", options(), open);
+        let mut running = server.start(not_found()).expect("a loopback port");
+        let clock = Clock::pause(running.workers());
+        // `drain_at` has a timer of its own, which needs a runtime that outlives the workers.
+        let application = Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime");
+        let mut peers: Vec<_> = (0..4).map(|_| Peer::open(running.local_addr(), "/")).collect();
         (0..4).for_each(|_| drop(events.opened()));
         let plan = Drain::default().with_spread(40 * SECOND).with_within(6 * SECOND);
-        let leaving = running.end(|mut running| async move {
+        let runtime = application.enter();
+        let mut leaving = Box::pin(begin(async move {
             if is_triggered { running.drain_at(async {}, plan).await } else { running.drain(plan).await }
-        });
-        let mut leaving = Box::pin(leaving);
+        }));
+        drop(runtime);
         // The connections are due after 5, 15, 25 and 35 s.
         for _ in 0..4 {
             clock.advance(4 * SECOND);
@@ -76,6 +83,7 @@ fn a_spread_closes_connections_evenly_for_longer_than_the_timeout() {
             peer.expect_close(1012);
             peer.expect_fin();
             clock.advance(4 * SECOND);
+            application.block_on(async { sleep(10 * SECOND).await });
         }
         clock.finish(leaving);
     }
