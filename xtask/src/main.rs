@@ -114,7 +114,7 @@ enum Command {
         #[arg(long, default_value = workspace::PROFILE)]
         profile: String,
         /// The benchmark and its arguments: answers, browser-clients, guard, nodes, operations, packages, or one that
-        /// `cargo xtask bench help` lists.
+        /// `cargo xtask bench all --help` lists.
         #[arg(value_name = "NAME", trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         arguments: Vec<String>,
     },

@@ -41,10 +41,9 @@ use crate::process::raise_open_files;
 pub enum Name {
     /// Echoed messages, without channels, with callbacks.
     Echo,
-    /// Programs as people write them for axum: an echo in a loop, and a broadcast over a `Mutex` of sinks.
-    ///
-    /// The broadcast awaits a send of 128 bytes to each of 300 clients. The application's runtime has as many threads
-    /// as Wingbeat has workers. With `--threads 2`, the load generator shares a core with the server.
+    /// Programs as people write them for axum: an echo in a loop, and a broadcast over a `Mutex` of sinks. The
+    /// broadcast awaits a send of 128 bytes to each of 300 clients. The application's runtime has as many threads as
+    /// Wingbeat has workers. With `--threads 2`, the load generator shares a core with the server.
     Loops,
     /// Memory per idle connection.
     Idle,
