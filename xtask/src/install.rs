@@ -162,7 +162,9 @@ fn system_packages(workspace: &Workspace, mut packages: Vec<&str>) -> Result<(),
         return Ok(());
     }
     let apt = |arguments: &[&str], packages: &[&str]| {
-        let mut words = vec!["env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-q"];
+        // Waits for another installation, such as the automatic upgrades of a machine that has just started.
+        let wait = "--option=DPkg::Lock::Timeout=600";
+        let mut words = vec!["env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-q", wait];
         if !is_root() {
             words.splice(..0, ["sudo", "--non-interactive"]);
         }
