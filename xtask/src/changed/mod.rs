@@ -130,6 +130,9 @@ mod tests {
             // The suite `deploy` imports this file only through `standalone/server.js`.
             ("conformance/kit/program.js", "deploy standalone", "autobahn engines windows"),
             ("docs/guide/guarantees.md", "book promises", "autobahn"),
+            ("js/tests/refusal_kinds.json", "client test", "load"),
+            ("js/tests/tokens.tsv", "client test", "nodes"),
+            ("xtask/src/projects/tutorial.rs", "tools projects", "guard"),
         ] {
             let names = steps_for(&workspace, BTreeSet::from([file.to_owned()])).unwrap();
             let has = |name: &str| names.iter().any(|found| found == name);

@@ -45,6 +45,7 @@ pub(super) const TABLE: &[(&str, Runs)] = &[
     ("crates/token/src crates/token/tests crates/redis/src/phoenix crates/redis/tests", Steps("erlang")),
     ("crates/standalone/src crates/jwt/src crates/cli/src crates/wingbeat/src",
         Steps("standalone api backends team-chat deploy projects targets")),
+    ("crates/standalone/src crates/jwt/src", Steps("guard")),
     ("crates/supabase/src crates/wingbeat/examples", Steps("supabase")),
     ("crates/inspector/src", Steps("inspector watched")),
     ("crates/chat/src crates/wingbeat/examples", Steps("chat browser")),
@@ -54,6 +55,7 @@ pub(super) const TABLE: &[(&str, Runs)] = &[
     // The other packages, and the examples.
     ("js", Steps("sdk chat client chat-types promises")),
     ("js", Steps("phoenix churn browser sse recipes hidden defaults installs bursts answers")),
+    ("js/tests/refusal_kinds.json", Steps("test")),
     ("python", Steps("sdk chat-types promises installs bursts workers answers recipes backends team-chat")),
     ("examples/ai-chat", Steps("chat-types answers")),
     ("examples/inbox examples/team-chat", Steps("backends")),
@@ -110,9 +112,18 @@ pub(super) const TABLE: &[(&str, Runs)] = &[
 
     // The tools, and the settings of the project. `tools` also runs the fuzz targets with their seeds.
     ("bench", Steps("tools-timed")),
-    ("bench/guard", Steps("guard")),
+    ("bench/guard bench/src/load/typed xtask/src/guard.rs", Steps("guard")),
     ("fuzz .github", Steps("tools")),
     ("xtask .ci .cargo .config", CiRun),
+    ("xtask/src/autobahn.rs", Steps("deflate")),
+    ("xtask/src/book xtask/src/api_docs.rs xtask/src/html.rs", Steps("book")),
+    ("xtask/src/conformance.rs xtask/src/server.rs", AllButLong),
+    ("xtask/src/mistakes.rs", Steps("mistakes")),
+    ("xtask/src/platforms", Steps("targets wasm-build wasm")),
+    ("xtask/src/projects.rs xtask/src/projects", Steps("projects backends team-chat")),
+    ("xtask/src/release.rs", Steps("package")),
+    ("xtask/src/sdk.rs", Steps("installs bursts workers answers phones")),
+    ("xtask/src/unit_tests.rs xtask/src/test_programs.rs", Steps("tools-timed in-time load erlang")),
     ("Cargo.toml Cargo.lock", AllButLong),
     ("clippy.toml rustfmt.toml deny.toml biome.json ruff.toml", Steps("clippy fmt deny scripts")),
 ];
