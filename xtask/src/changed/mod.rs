@@ -14,10 +14,12 @@ use crate::workspace::{Failure, Workspace};
 /// The names of the steps that the change since `commit` touches. Fails if nothing has changed, so that a wrong commit
 /// doesn't look like a passed run.
 pub(crate) fn steps_since(workspace: &Workspace, commit: &str) -> Result<Vec<String>, Failure> {
-    let files = files_since(workspace, commit)?;
+    let advice = "name the commit to compare with, such as origin/main or HEAD~1";
+    let files = files_since(workspace, commit).map_err(|Failure(error)| Failure(format!("{error}\n{advice}")))?;
     if files.is_empty() {
-        return Err(Failure(format!("nothing has changed since {commit}; name an earlier commit, such as HEAD~1")));
+        return Err(Failure(format!("nothing has changed since {commit}; {advice}")));
     }
+    eprintln!("files changed since {commit}: {}", files.len());
     steps_for(workspace, files.into_iter().collect())
 }
 
@@ -125,6 +127,8 @@ mod tests {
             ("crates/websocket/src/deleted.rs", "test clippy load deflate guard", "nodes"),
             ("crates/websocket/tests/security.rs", "protocols clippy", "deflate"),
             ("crates/channels-client/src/lib.rs", "wasm feed", "phoenix"),
+            ("crates/wingbeat/examples/board/cards.rs", "test browser", "nodes"),
+            ("python/pyproject.toml", "sdk scripts", "browser"),
             ("crates/jwt/Cargo.toml", "package features test", "standalone"),
             ("conformance/server/sse/reader.py", "sse scripts", "build standalone"),
             // The suite `deploy` imports this file only through `standalone/server.js`.
