@@ -37,6 +37,17 @@ test("the page shows the text of a message that the server has not confirmed, an
   assert.equal(await page.getByText("Not confirmed: Heard").count(), 0);
 });
 
+test("a message is sent with Enter, and not when its field loses the focus", async (t) => {
+  const { page, message } = await Character.arrive(browser, (await start(t)).url);
+  await message.fill("Half");
+  await message.blur();
+  assert.equal(await message.inputValue(), "Half");
+  await message.fill("Whole");
+  await message.press("Enter");
+  await page.getByText("Whole").waitFor();
+  assert.deepEqual(await page.locator("p").allTextContents(), ["Whole"]);
+});
+
 test("two windows read each other's messages", async (t) => {
   const { url } = await start(t);
   const shout = async (/** @type {Character} */ speaker, /** @type {string} */ text) => {
