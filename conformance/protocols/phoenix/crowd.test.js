@@ -16,8 +16,8 @@ const LEAVING = 300;
  * messages. `cargo xtask bench presence` holds the goal of 100,000 on an idle one.
  */
 const MOST_MESSAGES = 300_000;
-/** The test takes twenty seconds on two cores. The machine may be busy with other work. */
-const limit = { timeout: 300_000 };
+/** The test takes twenty seconds of CPU time, but beside the other suites it may get only a tenth of a core. */
+const limit = { timeout: 600_000 };
 
 const [ours, today, earlier] = await Promise.all(["wingbeat", "phoenix", "phoenix 1.7"].map(client));
 
@@ -38,11 +38,9 @@ class Guest {
   }
 
   async connect(changed) {
-    this.#socket = new WebSocket(`ws://${server.address}/socket/websocket?vsn=2.0.0`, { perMessageDeflate: false });
+    // This path has no idle timeout. On a busy machine, one turn of our event loop can take more than a minute.
+    this.#socket = new WebSocket(`ws://${server.address}/patient_socket/websocket?vsn=2.0.0`, { perMessageDeflate: false });
     await new Promise((resolve, reject) => this.#socket.once("open", resolve).once("error", reject));
-    // On a busy machine, the test takes longer than the minute after which the server closes a silent connection.
-    const pongs = setInterval(() => this.#socket.pong(), 10_000).unref();
-    this.#socket.on("close", () => clearInterval(pongs));
     this.#socket.on("message", (text) => {
       Guest.messages += 1;
       const [, , , event, payload] = JSON.parse(text);

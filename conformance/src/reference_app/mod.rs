@@ -1,8 +1,8 @@
 //! The reference app: the Phoenix app from which the transcripts were recorded, rebuilt with Wingbeat.
 //!
 //! The transcripts compare its answers with the recorded ones. So its paths, timeouts and answers must stay those of
-//! the recorded app. Topics with history, boards, `presence:lobby`, `/echo`, `/bearer_socket` and
-//! `/expiring_socket` are additions for other tests.
+//! the recorded app. Topics with history, boards, `presence:lobby`, `/echo`, `/bearer_socket`,
+//! `/expiring_socket` and `/patient_socket` are additions for other tests.
 
 mod admin;
 mod board;
@@ -82,6 +82,7 @@ pub fn start_at(
             "/short_socket",
             any().with_timeout(Some(Duration::from_millis(1500))).with_longpoll(short),
         )
+        .socket_with::<UserSocket>("/patient_socket", any().with_timeout(None))
         .socket_with::<AuthSocket>("/auth_socket", polled())
         .socket_with::<BearerSocket>("/bearer_socket", polled())
         .socket_with::<ExpiringSocket>("/expiring_socket", any())
