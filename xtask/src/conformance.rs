@@ -166,7 +166,7 @@ pub(crate) fn distance(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut node = node_test(workspace, "cluster/distance");
     node.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?);
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?).env(size(workspace), "1");
-    Ok(Tally::of(&workspace.run(&mut node)?))
+    together([workspace.try_run(&mut node)?, workspace.try_run(&mut in_namespaces(workspace, "brokers.py")?)?])
 }
 
 /// Runs a suite that starts nodes and brokers. `--all` uses as many clients as a real server has, and runs each
@@ -257,20 +257,18 @@ pub(crate) fn defaults(workspace: &Workspace) -> Result<Tally, Failure> {
     Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
-/// Tests our servers and clients on links that are lost or interrupted, and nodes whose packets to the broker are
-/// delayed. The suite skips its cases where it may not make network namespaces.
+/// Tests our servers and clients on links that are lost or interrupted.
 pub(crate) fn links(workspace: &Workspace) -> Result<Tally, Failure> {
-    let binary = workspace.build("wingbeat")?;
-    let [mut brokers, mut links] = ["brokers.py", "links.py"].map(|script| {
-        let mut python = workspace.command("python3");
-        python
-            .arg("-B")
-            .arg(workspace.root.join("conformance/server/links").join(script))
-            .env("WINGBEAT_BINARY", &binary);
-        python
-    });
-    links.env("WINGBEAT_LINKS", workspace.build("links")?);
-    together([workspace.try_run(&mut brokers)?, workspace.try_run(&mut links)?])
+    let mut python = in_namespaces(workspace, "links.py")?;
+    Ok(Tally::of(&workspace.run(python.env("WINGBEAT_LINKS", workspace.build("links")?))?))
+}
+
+/// A command that runs a script of `server/links`. The script skips its cases if it may not make network namespaces.
+fn in_namespaces(workspace: &Workspace, script: &str) -> Result<Command, Failure> {
+    let mut python = workspace.command("python3");
+    python.arg("-B").arg(workspace.root.join("conformance/server/links").join(script));
+    python.env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
+    Ok(python)
 }
 
 /// Tests the browser client: its modules in Node, and its npm package.

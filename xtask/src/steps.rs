@@ -98,6 +98,7 @@ pub(crate) const NOTIFICATION_PEERS: &[Tool] = &[
     NGINX,
     Tool::System { package: "libnginx-mod-nchan", file: "/usr/lib/nginx/modules/ngx_nchan_module.so" },
 ];
+const NAMESPACES: &[Tool] = &[program("python3"), Tool::System { package: "iproute2", file: "ip" }];
 const CHROMIUM: &[Tool] = &[program("chromium")];
 /// Firefox, and WebKitGTK with a screen for it.
 const OTHER_BROWSERS: &[Tool] = &[
@@ -251,8 +252,8 @@ pub(crate) const STEPS: &[Step] = &[
         "several nodes on each broker, and the tests of the kit (--all: large crowds)")
         .needs(&[BROKERS, POSTGRES, PROXIES, CHROMIUM, NPM]),
     Step::new("distance", MeasuresTime, conformance::distance,
-        "nodes keep up with each broker behind round trips of 20 and 260 ms")
-        .needs(&[BROKERS, POSTGRES, NPM]),
+        "nodes keep up with each broker behind round trips of 20 and 260 ms, and no socket delays a broadcast")
+        .needs(&[BROKERS, POSTGRES, NPM, NAMESPACES]),
     Step::new("standalone", MeasuresTime, conformance::standalone,
         "the standalone server: options, tokens, rights and the webhook; a deploy and a crash with 1,000 users")
         .needs(&[BROKERS, POSTGRES, NPM, PYTHON_PACKAGE, &[program("openssl")]]),
@@ -280,8 +281,7 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("defaults", MeasuresTime, conformance::defaults,
         "each of our clients with each of our servers, all with default options").needs(&[PAGES, BROKERS]),
     Step::new("links", MeasuresTime, conformance::links,
-        "servers and clients end a lost link and keep a slow peer, and no socket delays a broadcast; in namespaces")
-        .needs(&[BROKERS, POSTGRES, &[program("python3"), Tool::System { package: "iproute2", file: "ip" }]]),
+        "servers and clients end a lost link and keep a slow peer, in network namespaces").needs(&[NAMESPACES]),
 
     Step::new("features", Computes, features,
         "builds without default features, and a server that names the feature it lacks").long(),
