@@ -81,8 +81,13 @@ test("a logout that fails says so, and can be repeated", async (t) => {
 test("a logout whose response is lost still shows the login", async (t) => {
   const ada = await Character.arrive(browser, (await Server.start(t)).url);
   await ada.enter("Ada");
-  await ada.page.route("**/logout", (route) => route.fetch().then(() => route.abort()));
+  let loss;
+  await ada.page.route("**/logout", (route) => {
+    loss = route.fetch().then(() => route.abort());
+  });
   await ada.logOut();
+  // The page may have learned of the logout from its socket, while the request was still running.
+  await loss;
   assert.equal(await ada.token(), null);
 });
 
