@@ -78,7 +78,7 @@ export class Program extends EventEmitter {
     this.#closed = once(this.child, "close");
     running.add(this);
     this.exited.then(() => running.delete(this));
-    t?.after(() => this.stop());
+    t?.after(() => this.#stopOrKill());
     for (const stream of /** @type {const} */ (["stdout", "stderr"])) {
       readLines(this.child[stream], (line) => {
         if (this.#lines.push(line) > MAX_LINES) this.#lines.shift();
@@ -168,6 +168,13 @@ export class Program extends EventEmitter {
   async stop(signal = this.#stopSignal) {
     this.child.kill(signal);
     return (await this.exited)[0];
+  }
+
+  /** A graceful stop can hang. For example, Celery may wait for its broker, which the test has already stopped. */
+  async #stopOrKill() {
+    const timer = setTimeout(() => this.child.kill("SIGKILL"), PATIENCE);
+    await this.stop();
+    clearTimeout(timer);
   }
 }
 
