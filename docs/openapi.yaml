@@ -479,7 +479,7 @@ components:
             max_messages: { type: integer, minimum: 0, description: It does not apply to a topic with the pieces of an answer. }
             max_age_ms: { type: integer, minimum: 0 }
         unanswered:
-          description: The nodes that did not answer within 2 s, and whose members are not counted. Absent if all have answered. A node that has been silent for 35 s no longer counts as a node.
+          description: The nodes that did not answer within 2 s plus the time that messages need through the broker. Their members are not counted. Absent if all have answered. A node that has been silent for 35 s no longer counts as a node.
           type: array
           minItems: 1
           items: { type: string }
@@ -504,7 +504,7 @@ components:
           description: Connections or topics were left out, because the list has reached 256 KiB, or a node's part has reached the broker's limit for a message. Absent otherwise.
           const: true
         unanswered:
-          description: The nodes whose connections are missing, because they did not answer within 2 s. Absent if all have answered.
+          description: The nodes whose connections are missing, because they did not answer within 2 s plus the time that messages need through the broker. Absent if all have answered.
           type: array
           minItems: 1
           items: { type: string }

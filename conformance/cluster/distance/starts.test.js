@@ -1,13 +1,15 @@
-// Tests that a distant node knows the other nodes, and their presences, as soon as it is ready.
+// Tests that a distant node knows the other nodes, and their presences, as soon as it is ready, and that it waits
+// long enough for their answers.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { Broker, optionOf } from "../../kit/brokers.js";
 import { limit } from "../../kit/wait.js";
 import { api, serve, sign } from "../../server/standalone/server.js";
 import { User } from "../../server/standalone/user.js";
-import { BROKERS, linkTo } from "./distance.js";
+import { BROKERS, linkTo, upTo } from "./distance.js";
 
 const ROUND_TRIP = 280;
 const TOPIC = "doc:1";
@@ -22,6 +24,16 @@ async function join(t, node, sub) {
   return user;
 }
 
+/** Asks about a topic and a user ten times a second. On PostgreSQL, such questions and answers wait behind each other. */
+async function askRepeatedly(node) {
+  const ask = async (n) => {
+    await sleep(100 * n);
+    const [topic, user] = await Promise.all([api(node, "topic?topic=doc:2"), api(node, "user?id=ann")]);
+    return { members: topic.members, connections: user.connections.length, unanswered: topic.unanswered ?? user.unanswered };
+  };
+  return await Promise.all(upTo(30).map(ask));
+}
+
 for (const { name, skip } of BROKERS) {
   test(`a new node on ${name} knows the others when it is ready, at ${ROUND_TRIP} ms`, { skip, ...limit }, async (t) => {
     const broker = await Broker.start(t, name);
@@ -30,8 +42,9 @@ for (const { name, skip } of BROKERS) {
     const ann = await join(t, await start(), "ann");
     await ann.join("doc:2");
     const node = await start();
-    const [{ members }, bob] = await Promise.all([api(node, "topic?topic=doc:2"), join(t, node, "bob")]);
+    const [topic, bob] = await Promise.all([api(node, "topic?topic=doc:2"), join(t, node, "bob")]);
     const listed = Object.keys(await bob.first(TOPIC, "presence_state"));
-    assert.deepEqual({ members, isAnnListed: listed.includes("ann") }, { members: 1, isAnnListed: true });
+    assert.deepEqual({ ...topic, isAnnListed: listed.includes("ann") }, { members: 1, history: null, isAnnListed: true });
+    for (const answer of await askRepeatedly(node)) assert.deepEqual(answer, { members: 1, connections: 1, unanswered: undefined });
   });
 }

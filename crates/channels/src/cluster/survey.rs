@@ -21,7 +21,8 @@ use crate::delivery::UserConnections;
 use crate::envelope::Envelope;
 use crate::worker::{LocalDelivery, TopicCount, add_up, count_members, count_topics, list_connections};
 
-/// How long a node waits for answers. It stops as soon as all nodes that it knows have answered.
+/// How long a node may take to answer, beside the [travel time](super::nodes::Nodes::travel_time). The asking node
+/// stops waiting as soon as all nodes that it knows have answered.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The most topics in a node's answer to a survey. The node chooses the topics with the most members.
@@ -198,7 +199,8 @@ impl Surveys {
         if let Err(error) = self.send(None, &id, message) {
             warn_throttled!(%error, "cannot ask the other nodes for their topics or connections");
         }
-        OpenSurvey { surveys: self, id, answers, deadline: Instant::now() + ANSWER_TIMEOUT }
+        let deadline = Instant::now() + ANSWER_TIMEOUT + self.cluster.nodes().travel_time();
+        OpenSurvey { surveys: self, id, answers, deadline }
     }
 
     fn handle_envelope(self: Arc<Self>, envelope: &Envelope) {

@@ -27,8 +27,8 @@ impl EndpointHandle {
         self.pubsub().topics().await
     }
 
-    /// Like [`list`](Self::list), but includes every node that responds within 2 seconds. Each node reports only the
-    /// 10,000 topics that have the most members.
+    /// Like [`list`](Self::list), but includes every node that responds within 2 seconds plus the time that messages
+    /// need through the broker. Each node reports only the 10,000 topics that have the most members.
     pub async fn list_all_nodes(&self) -> Vec<TopicCount> {
         self.pubsub().topics_everywhere().await
     }
